@@ -34,6 +34,12 @@ const MODULES: readonly Module[] = [
   },
   { path: "shared/async", layer: 0 },
   { path: "shared/grants", layer: 1 },
+  {
+    // The package list keeps the workflow language free of I/O.
+    path: "shared/language",
+    layer: 1,
+    packages: { acorn: "*", zod: "*", "node:crypto": ["hash"] },
+  },
   { path: "shared/trust", layer: 2 },
   { path: "shared/broker", layer: 2, beside: ["shared/trust"] },
   { path: "shared/ledger", layer: 3 },

@@ -1,0 +1,258 @@
+/**
+ * The interface between the workflow language and its host.
+ *
+ * The engine decides everything that needs no I/O: keys, replay, scopes, `waitUntil`, `ask` attempts, checkpoint
+ * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
+ */
+import type { Json } from "../protocol/base/canonical.ts";
+
+export type JsonRecord = { [key: string]: Json };
+
+/** Settings that are fixed when a run starts (§14). */
+export type Pins = {
+  readonly seed: string;
+  readonly startedAt: number;
+  readonly yieldEvery: number;
+  readonly stepBudget: number;
+  readonly effectCeiling: number;
+  readonly languageVersion: string;
+};
+
+/** An error or warning about a program. Lines and columns count from 1. */
+export type Diagnostic = {
+  readonly code: string;
+  readonly severity: "error" | "warning";
+  readonly message: string;
+  readonly fix: string;
+  readonly file: string;
+  readonly line?: number;
+  readonly column?: number;
+  /** The source line, with a caret under the column. */
+  readonly frame?: string;
+  /** The key of the step concerned. */
+  readonly step?: string;
+};
+
+/** Why a step failed. A program's `catch` receives this record. */
+export type StepError = {
+  /** A language code such as `L4002`, or `L4000` if none fits. */
+  readonly code: string;
+  /** `handler-fault`, `scope-fault`, `host`, `runtime`, or the error code of a call, such as `not-found`. */
+  readonly kind: string;
+  readonly message: string;
+  readonly detail?: Json;
+};
+
+export type AgentHandle = { agent: string; persona: string; worktree?: string; role?: string };
+export type FieldType = "string" | "number" | "boolean" | "array" | "record" | "null";
+export type AnswerSchema = Record<string, FieldType>;
+
+export type WaitEvent =
+  | { event: "replied" | "down"; agent: string }
+  /** `from` is an agent handle's `agent` or a peer's name. `matches` is text that the message must contain. */
+  | { event: "message"; channel: string; from?: string; matches?: string }
+  | { event: "idle"; channel: string; duration: number };
+
+/** The validated input of each effect. Durations are in milliseconds, and an agent is its handle's `agent`. */
+export type EffectInputs = {
+  /** Result: an `AgentHandle`. */
+  spawn: {
+    persona: string;
+    model?: string;
+    variant?: string;
+    worktree?: string;
+    role?: string;
+    join?: string[];
+    permits?: { turns?: number; wallClock?: number };
+    supervise?: Json;
+    events?: Json;
+    onFork?: "respawn" | "adopt";
+  };
+  /** Result: `{ status, to?, note?, at }`, where `to` names an agent. Fails with L4001, L4002 or L4003. */
+  turn: { agent: string; prompt?: string; deadline?: number };
+  /** One attempt. Result: the agent's answer, or null if it gave none. The engine checks it against the schema. */
+  ask: { agent: string; schema: AnswerSchema; prompt?: string; deadline?: number; attempts?: number };
+  /** Result: `{ status: "resolved" | "expired", value?, by?, at, artifact? }`. Attempt 1 is the escalation to `to`. */
+  checkpoint: {
+    prompt: string;
+    schema?: AnswerSchema;
+    timeout?: number;
+    onExpiry?: "fail" | "proceed" | "escalate";
+    to?: string;
+  };
+  /** Result: null, at `dueAt`. */
+  sleep: { duration: number };
+  /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, at }` (down), or null at `dueAt`. */
+  wait: { event: WaitEvent; timeout?: number };
+  /** Result: null. */
+  notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
+  /** Result: null. */
+  monitor: { agent: string };
+  /** Joins the members to a channel. Result: `{ channel }`. The engine calls `Host.cancel` to close it. */
+  conclave: { members: string[]; channel?: string };
+  /** Result: the command's reply. The host retries, under the same request id. */
+  call: {
+    endpoint: string;
+    command: string;
+    args: Json;
+    deadline?: number;
+    retry?: { attempts: number; backoff: number };
+  };
+  /** Result: `{ id }`. */
+  post: { channel: string; text: string };
+};
+
+export type EffectKind = keyof EffectInputs;
+export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil";
+
+export type EffectRequest<K extends EffectKind = EffectKind> = {
+  [Kind in K]: {
+    readonly kind: Kind;
+    readonly input: EffectInputs[Kind];
+    readonly key: string;
+    /** The step's name, or an empty string. */
+    readonly name: string;
+    readonly line: number;
+    /** The idempotency key: 43 base64url characters, the same after every resume. */
+    readonly requestId: string;
+    /** Counts from 0. */
+    readonly attempt: number;
+    /** True if the attempt was already pending in the journal, so it may have been dispatched before. */
+    readonly resumed: boolean;
+    readonly startedAt: number;
+    /** The recorded `startedAt` plus the step's duration, timeout or deadline. The host enforces it. */
+    readonly dueAt: number | undefined;
+    /** What `Host.prepare` returned when the attempt was first recorded. */
+    readonly external: Json | undefined;
+  };
+}[K];
+
+/** `endedAt` decides races. It defaults to `Host.now()`; set it if the effect ended earlier. */
+export type EffectOutcome =
+  | { readonly status: "ok"; readonly result: Json; readonly endedAt?: number }
+  | { readonly status: "failed"; readonly error: StepError; readonly endedAt?: number }
+  /** This host cannot perform the effect (L5016). The run stops with L5025, and a later resume tries again. */
+  | { readonly status: "refused"; readonly reason: string };
+
+/** One state of a step. Readers fold entries by key, and the last one wins. */
+export type JournalEntry = {
+  readonly v: 1;
+  /** The order in which steps began. All entries of a step have the same number. */
+  readonly seq: number;
+  readonly run: string;
+  readonly scope: string;
+  readonly kind: string;
+  readonly name: string;
+  readonly occurrence: number;
+  readonly inputHash: string;
+  readonly requestId?: string;
+  readonly attempt?: number;
+  readonly state: "pending" | "settled";
+  readonly status?: "ok" | "failed" | "cancelled" | "refused";
+  readonly result?: Json;
+  readonly error?: StepError;
+  readonly external?: Json;
+  /** The latest observation of a `waitUntil`. Earlier ones are in the step's earlier entries. */
+  readonly observations?: readonly { readonly n: number; readonly at: number; readonly value: Json }[];
+  /** The branch that won a race or failed a scope, and the other branches. */
+  readonly cancel?: { readonly winner: string; readonly losers: readonly string[] };
+  readonly branchDigest?: string;
+  readonly branches?: readonly string[];
+  readonly closed?: boolean;
+  readonly startedAt: number;
+  readonly endedAt?: number;
+  /** The source line. This field and the next are additions, which other readers ignore. */
+  readonly line?: number;
+  /** On a spawn that a fork repeats: the parent's handle and time, which the program continues to see. */
+  readonly inherited?: { readonly result: Json; readonly endedAt: number };
+};
+
+export type Host = {
+  now(): number;
+  /**
+   * Resolves once the entry is durable. Calls overlap: store entries in call order, and none after one has failed.
+   * A rejection stops the run with L5010.
+   */
+  append(entry: JournalEntry): Promise<void>;
+  /** Returns data to record with the pending entry, such as a wait's start position, or undefined if there is none. */
+  prepare?(request: EffectRequest): Promise<Json> | undefined;
+  /** Called once the pending entry is durable. A rejection records nothing and stops the run with L5012. */
+  perform(request: EffectRequest): Promise<EffectOutcome>;
+  /**
+   * Stops an effect for good, or closes a conclave. It must be safe to repeat, and to call without an earlier
+   * `perform`, whose result is ignored from now on. It may return the outcome of an effect that had already ended.
+   */
+  cancel(request: EffectRequest): Promise<EffectOutcome | undefined>;
+  /** Receives `log()` calls. `replayed` is true if a later step of the branch is already in the journal. */
+  log?(line: { readonly text: string; readonly line: number; readonly at: number; readonly replayed: boolean }): void;
+};
+
+export type RunState = {
+  readonly runId: string;
+  readonly pins: Pins;
+  readonly input?: Json;
+  /** Every entry so far, in append order. */
+  readonly journal: readonly JournalEntry[];
+};
+
+export type RunResult =
+  | { readonly state: "completed"; readonly output: Json }
+  | { readonly state: "cancelled" }
+  /**
+   * `released` (L5001, L5010, L5012, L5025 and unusable journals) can be resumed. `open` lists the effects that were
+   * in progress: the host cancels them after `failed`, and only stops watching them after `released`.
+   */
+  | {
+      readonly state: "failed" | "released";
+      readonly error: Diagnostic;
+      readonly open: readonly EffectRequest[];
+      /** What the host threw, if that stopped the run. */
+      readonly cause?: unknown;
+    };
+
+export type Execution = {
+  /** Resolves after the last append has ended. It never rejects. */
+  readonly result: Promise<RunResult>;
+  /**
+   * Returns the effects in `Host.perform` if the run is doing nothing else, and otherwise undefined.
+   * Call it from a timer or `setImmediate`, so that no promise callback of the run is still queued.
+   */
+  waiting(): readonly EffectRequest[] | undefined;
+  /** Stops at once with L5012 and appends nothing more. Use it to unload a run or to shut down. */
+  release(): void;
+  /** Cancels and records every open step. Called right after `execute`, it replays the run and performs nothing. */
+  cancel(): void;
+};
+
+/** A row of a run's timeline. Steps inside a finished `waitUntil` probe, and orphans, have no `input`. */
+export type StepView = {
+  readonly key: string;
+  readonly entry: JournalEntry;
+  readonly line?: number;
+  readonly input?: Json;
+};
+
+/** A recorded step that a new program does not reach. */
+export type Orphan = {
+  readonly key: string;
+  readonly entry: JournalEntry;
+  readonly verdict: "ignored" | "kept" | "overridden" | "rejected";
+};
+
+export type MigrationOptions = {
+  /** Keys of orphaned spawns and resolved checkpoints that the caller agrees to drop. */
+  readonly overrides?: readonly string[];
+  /** Keys of `notify` steps whose notices have all been delivered. */
+  readonly carried?: readonly string[];
+};
+
+/** The migration may be applied if `errors` is empty. The host then cancels the orphans that are pending. */
+export type MigrationPlan = {
+  readonly errors: readonly Diagnostic[];
+  readonly orphans: readonly Orphan[];
+  /** The highest `seq` that the new program reaches, or -1. */
+  readonly consumedThrough: number;
+};
+
+/** The new run's first entries. When it runs, the engine spawns again every agent that is not `adopted`. */
+export type ForkPlan = { readonly journal: readonly JournalEntry[]; readonly adopted: readonly AgentHandle[] };
