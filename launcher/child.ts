@@ -9,7 +9,7 @@
 import type { ChildProcess } from "node:child_process";
 import { withTimeout } from "../shared/async/wait.ts";
 import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
-import { type ProcessIdentity, identify } from "./process-identity.ts";
+import { type ProcessIdentity, identify } from "../shared/daemon/process-identity.ts";
 
 export type ChildExit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 

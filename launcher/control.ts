@@ -11,7 +11,7 @@ import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
 import { sendsNatsGreeting } from "./broker-process.ts";
 import { isLocked } from "./lock.ts";
 import { type ChildRecord, type PlaneRecord, liveChildren, readPlane, removePlane } from "./plane-record.ts";
-import { terminateProcess, isAlive, signalProcess, waitForProcessExit } from "./process-identity.ts";
+import { terminateProcess, isAlive, signalProcess, waitForProcessExit } from "../shared/daemon/process-identity.ts";
 import { type HealthCheck, failingChecks } from "./readyz.ts";
 import { LOOPBACK, planePaths } from "./state-folder.ts";
 

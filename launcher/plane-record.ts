@@ -9,7 +9,7 @@ import { z } from "zod";
 import { parseJson } from "../shared/protocol/base/json.ts";
 import { AuthMode } from "../shared/protocol/chat/space-settings.ts";
 import { writePrivate } from "../shared/trust/folder.ts";
-import { ProcessIdentity, isAlive } from "./process-identity.ts";
+import { ProcessIdentity, isAlive } from "../shared/daemon/process-identity.ts";
 import { planePaths, readIfThere } from "./state-folder.ts";
 
 export const ChildRecord = z.looseObject({

@@ -26,7 +26,7 @@ import { type Lock, takeLock } from "./lock.ts";
 import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, livePlane, readPlane, removePlane } from "./plane-record.ts";
-import { terminateProcess, ownIdentity } from "./process-identity.ts";
+import { terminateProcess, ownIdentity } from "../shared/daemon/process-identity.ts";
 import { LOOPBACK, knownSpaces, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";

@@ -17,7 +17,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { parseJson } from "../../shared/protocol/base/json.ts";
 import { writePrivate } from "../../shared/trust/folder.ts";
-import { ProcessIdentity, isAlive, ownIdentity } from "../../launcher/process-identity.ts";
+import { ProcessIdentity, isAlive, ownIdentity } from "../../shared/daemon/process-identity.ts";
 import { withCredentialLock } from "./stored-credentials.ts";
 import { type LoginLocation, loginPath } from "./login-file.ts";
 

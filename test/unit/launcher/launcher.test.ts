@@ -9,7 +9,13 @@ import { planeStatus, stopPlane } from "../../../launcher/control.ts";
 import { isLocked, takeLock } from "../../../launcher/lock.ts";
 import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
 import { type PlaneRecord, livePlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
-import { terminateProcess, identify, isAlive, ownIdentity, signalProcess } from "../../../launcher/process-identity.ts";
+import {
+  terminateProcess,
+  identify,
+  isAlive,
+  ownIdentity,
+  signalProcess,
+} from "../../../shared/daemon/process-identity.ts";
 import { knownSpaces, planePaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -9,7 +9,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../protocol/base/errors.ts";
 
 export const ProcessIdentity = z.strictObject({
   pid: z.number().int().positive(),
