@@ -1,0 +1,52 @@
+/** The API for managed agents. */
+import type * as shape from "../../protocol/api/manager-shapes.ts";
+
+/** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
+export type AgentAddress = string | shape.AgentRef;
+
+export type AgentGoalOptions = {
+  /** The idempotency key. Repeating a call with the same id and arguments waits for the first call's result. */
+  readonly goalId?: string;
+  /** Stops waiting. The work continues unless you call `cancel`. */
+  readonly signal?: AbortSignal;
+};
+
+export type LogOptions = {
+  /** How many existing lines to start with. Default: 200. */
+  readonly lines?: number;
+  /** Waits for new lines until the agent ends or `signal` aborts. */
+  readonly follow?: boolean;
+  readonly signal?: AbortSignal;
+};
+
+/** Starts and controls your agents on all managers of a space. Requires the capability `spawn`. */
+export type Agents = {
+  /** Starts an agent, and resolves once it can receive messages. */
+  readonly spawn: (args: shape.SpawnArgs, options?: AgentGoalOptions) => Promise<shape.AgentInfo>;
+  /** Lists your agents. */
+  readonly list: (filter?: shape.PsArgs) => Promise<shape.PsAnswer>;
+  /** Describes an agent that is running or ended recently. Throws `not-found` for any other. */
+  readonly get: (agent: AgentAddress) => Promise<shape.AgentInfo>;
+  /** Cancels the current turn, pauses, resumes or restarts. `restart-fresh` also discards the conversation. */
+  readonly control: (agent: AgentAddress, action: shape.ControlAction) => Promise<shape.AgentInfo>;
+  /** Stops an agent and retires its identity. Resolves once its name is free. Safe to repeat. */
+  readonly despawn: (agent: AgentAddress, options?: Omit<shape.DespawnArgs, "agent">) => Promise<shape.AgentInfo>;
+  /** Resolves when the agent has ended for good, with the cause if still known. A restart does not count. */
+  readonly waitUntilDown: (agent: AgentAddress, signal?: AbortSignal) => Promise<shape.AgentEnd | undefined>;
+  /** Iterates over the lines of an agent's log. Requires the capability `approve`. */
+  readonly logs: (agent: AgentAddress, options?: LogOptions) => AsyncIterable<string>;
+  /** Prompts an agent and waits for its turn to end. The turn survives a restart of the agent or its manager. */
+  readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
+  /** Like `turn`, but the agent must answer with the fields in `schema`. */
+  readonly ask: (args: shape.AskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
+  /** Cancels a `spawn`, `turn` or `ask`. Does nothing if it has finished. */
+  readonly cancel: (goalId: string) => Promise<void>;
+  /** Lists the personas that you can spawn, or only the named one. */
+  readonly personas: (name?: string) => Promise<shape.PersonasAnswer>;
+  /** Creates or replaces one of your personas from the text of a persona file. */
+  readonly definePersona: (name: string, text: string) => Promise<shape.PersonaSetAnswer>;
+  /** Removes a persona that you defined. Its agents keep running. */
+  readonly removePersona: (name: string) => Promise<shape.PersonaSetAnswer>;
+  /** Lists the managers and their capacity. */
+  readonly managers: () => Promise<shape.StatusAnswer>;
+};

@@ -1,0 +1,202 @@
+/** Request and response schemas of the `manager` endpoint. Times are epoch milliseconds. */
+import { z } from "zod";
+import { ID_TOKEN, LIFECYCLE_UID, MAX_CHANNEL_LENGTH, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../base/grammar.ts";
+
+export const MAX_PERSONA_CHARACTERS = 65_536;
+/** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
+export const SPAWN_READINESS_MS = 30_000;
+
+const count = z.number().int().min(0);
+const uid = z.string().regex(LIFECYCLE_UID);
+const token = z.string().regex(PRINCIPAL_TOKEN, "must be 1 to 64 letters, digits or underscores");
+const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
+const line = z.string().min(1).max(256);
+
+/** Identifies an agent. `owner` defaults to the caller's. With `uid`, a later agent of the same name does not match. */
+export const AgentRef = z.object({ name: token, owner: token.optional(), uid: uid.optional() });
+export type AgentRef = z.infer<typeof AgentRef>;
+
+export const SpawnArgs = z.strictObject({
+  persona: id,
+  /** Fails with `already-exists` if taken. The default is the persona's name, numbered if needed: `worker_2`. */
+  name: token.optional(),
+  role: z.string().regex(ROLE_TOKEN).optional(),
+  model: line.optional(),
+  variant: line.optional(),
+  /** More channels to join, with permission to read and post. */
+  join: z.array(z.string().min(1).max(MAX_CHANNEL_LENGTH)).max(32).optional(),
+  /** Runs the agent in a Git worktree of the workspace, on a branch with this name. */
+  worktree: id.optional(),
+  /** Limits on `turn` and `ask`: their number, and the time since the spawn. */
+  permits: z.strictObject({ turns: count.optional(), wallClockMs: count.optional() }).optional(),
+  /** The agent is retired after more than `maxRestarts` crashes within the window. */
+  supervise: z.strictObject({ maxRestarts: count.max(100).optional(), restartWindowMs: count.optional() }).optional(),
+  /** The workflow run that the agent belongs to. */
+  run: id.optional(),
+  /** A label that listings return unchanged. `cotal team` uses it to find its agents. */
+  team: line.optional(),
+  /** The manager instance to run on. The default is the one with the most free capacity. */
+  on: uid.optional(),
+});
+export type SpawnArgs = z.infer<typeof SpawnArgs>;
+
+/** The last three are final: despawned, could not start, and crashed too often. */
+export const AgentState = z.enum([
+  "starting",
+  "idle",
+  "working",
+  "waiting",
+  "paused",
+  "restarting",
+  "stopping",
+  "stopped",
+  "failed",
+  "escalated",
+]);
+export type AgentState = z.infer<typeof AgentState>;
+
+/** Who ended an agent and why. `by` is `owner.actor`, or `manager`. */
+export const AgentEnd = z.object({ at: count, by: z.string(), reason: z.string() });
+export type AgentEnd = z.infer<typeof AgentEnd>;
+
+export const AgentInfo = z.object({
+  name: token,
+  owner: token,
+  /** The lifecycle UID. It is absent until the agent has an identity, and changes only when a backup is restored. */
+  uid: uid.optional(),
+  state: AgentState,
+  /** Explains the state, or warns of a problem. */
+  detail: z.string().optional(),
+  persona: id,
+  /** The digest of the persona's text when the agent was spawned. */
+  personaVersion: z.string(),
+  /** The preset, such as `gemini`. */
+  agent: z.string(),
+  role: z.string().optional(),
+  model: z.string().optional(),
+  /** The process ID of the agent program, on its manager's host. */
+  pid: count.optional(),
+  runnerPid: count.optional(),
+  restarts: count,
+  turns: count,
+  /** Present if the agent program reports its usage. */
+  tokens: count.optional(),
+  manager: uid,
+  /** As `owner.actor`. */
+  spawnedBy: z.string(),
+  spawnedAt: count,
+  run: id.optional(),
+  team: z.string().optional(),
+  worktree: z.object({ name: id, branch: z.string(), path: z.string() }).optional(),
+  ended: AgentEnd.optional(),
+});
+export type AgentInfo = z.infer<typeof AgentInfo>;
+
+/** Registered managers that did not answer. If there are any, the listing may be incomplete. */
+const unreachable = z.array(uid);
+
+export const PsArgs = z.strictObject({
+  /** Also lists agents that ended recently. */
+  ended: z.boolean().optional(),
+  /** Lists the agents of every owner. Requires the capability `admin`. */
+  allOwners: z.boolean().optional(),
+  run: id.optional(),
+});
+export type PsArgs = z.infer<typeof PsArgs>;
+export const PsAnswer = z.object({ agents: z.array(AgentInfo), unreachable });
+export type PsAnswer = z.infer<typeof PsAnswer>;
+
+export const InspectArgs = z.strictObject({ agent: AgentRef });
+export const DespawnArgs = z.strictObject({
+  agent: AgentRef,
+  reason: line.optional(),
+  /** If the agent's manager does not answer, revokes the agent and frees its name anyway. */
+  force: z.boolean().optional(),
+});
+export type DespawnArgs = z.infer<typeof DespawnArgs>;
+
+export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", "restart-fresh"]);
+export type ControlAction = z.infer<typeof ControlAction>;
+export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
+
+/** Reads on from `cursor`, or without one, the last `lines` lines. */
+export const LogsArgs = z.strictObject({
+  agent: AgentRef,
+  cursor: z.string().max(64).optional(),
+  lines: count.max(10_000).optional(),
+});
+export type LogsArgs = z.infer<typeof LogsArgs>;
+/** `ended` means that there will be no more lines. */
+export const LogsAnswer = z.object({ lines: z.array(z.string()), cursor: z.string(), ended: z.boolean() });
+export type LogsAnswer = z.infer<typeof LogsAnswer>;
+
+export const TurnArgs = z.strictObject({
+  agent: AgentRef,
+  prompt: z.string().max(131_072),
+  /** Counted from the goal's acceptance, so it includes waiting for earlier turns. */
+  timeoutMs: count.optional(),
+});
+export type TurnArgs = z.infer<typeof TurnArgs>;
+export const TurnResult = z.object({
+  status: z.enum(["done", "blocked", "handoff"]),
+  to: z.string().optional(),
+  note: z.string().optional(),
+});
+export type TurnResult = z.infer<typeof TurnResult>;
+
+export const AskArgs = TurnArgs.extend({
+  /** The fields of the answer and their types. */
+  schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
+  attempts: count.min(1).max(100).optional(),
+});
+export type AskArgs = z.infer<typeof AskArgs>;
+export const AskResult = z.object({ value: z.record(z.string(), z.unknown()) });
+export type AskResult = z.infer<typeof AskResult>;
+
+/** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
+export const AGENT_FAILURE = "ai.cotal.agent.failure";
+export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy"]);
+export type AgentFailure = z.infer<typeof AgentFailure>;
+
+export const PersonaInfo = z.object({
+  name: id,
+  /** A file on a manager's host, or a definition sent with `persona-set`. */
+  source: z.enum(["file", "defined"]),
+  version: z.string(),
+  agent: z.string().optional(),
+  role: z.string().optional(),
+  description: z.string().optional(),
+  /** Why the persona cannot be used. */
+  problem: z.string().optional(),
+  /** The instructions, if one persona was requested by name. */
+  instructions: z.string().optional(),
+});
+export type PersonaInfo = z.infer<typeof PersonaInfo>;
+export const PersonasArgs = z.strictObject({ name: id.optional() });
+export const PersonasAnswer = z.object({ personas: z.array(PersonaInfo), unreachable });
+export type PersonasAnswer = z.infer<typeof PersonasAnswer>;
+
+/** `text` is the content of a persona file. `null` removes the definition. */
+export const PersonaSetArgs = z.strictObject({ name: id, text: z.string().max(MAX_PERSONA_CHARACTERS).nullable() });
+export const PersonaSetAnswer = z.object({ changed: z.boolean(), warnings: z.array(z.string()) });
+export type PersonaSetAnswer = z.infer<typeof PersonaSetAnswer>;
+
+export const ManagerInfo = z.object({
+  instanceId: uid,
+  capacity: count,
+  agents: count,
+  /** How many of the agents are in each state, including those that ended in the last hour. */
+  states: z.record(z.string(), count),
+  brokenPersonas: count,
+});
+export type ManagerInfo = z.infer<typeof ManagerInfo>;
+export const NoArgs = z.strictObject({});
+export const StatusAnswer = z.object({ managers: z.array(ManagerInfo), unreachable });
+export type StatusAnswer = z.infer<typeof StatusAnswer>;
+
+export const ModelsAnswer = z.object({ models: z.array(z.object({ agent: z.string(), model: z.string() })) });
+export const CwdShape = z.strictObject({ cwd: z.string().min(1).max(4096) });
+
+/** A request from one manager to another. The manager's `host-api.ts` has the schemas of each operation. */
+export const PeerArgs = z.strictObject({ operation: z.string(), args: z.unknown() });
+export const PeerAnswer = z.object({ result: z.unknown() });
