@@ -40,6 +40,8 @@ const MODULES: readonly Module[] = [
     layer: 1,
     packages: { acorn: "*", zod: "*", "node:crypto": ["hash"] },
   },
+  { path: "shared/files", layer: 1 },
+  { path: "shared/agents", layer: 2 },
   { path: "shared/trust", layer: 2 },
   { path: "shared/broker", layer: 2, beside: ["shared/trust"] },
   { path: "shared/ledger", layer: 3 },

@@ -1,0 +1,92 @@
+/** Reads and writes persona files: YAML front matter between `---` lines, followed by instructions. */
+import { parse as parsePath } from "node:path";
+import { stringify } from "yaml";
+import { readTextFile } from "../files/text.ts";
+import { containedIn } from "../protocol/base/channels.ts";
+import { badRequest } from "../protocol/base/errors.ts";
+import { COMMAND_PRESETS, type Persona, PersonaFields } from "./persona.ts";
+import { type FieldPath, type YamlFile, omitEmpty, parseYamlFile, similarName } from "./yaml-file.ts";
+
+export const MAX_PERSONA_BYTES = 64 * 1024;
+
+export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
+
+/** What a file states, before defaults are filled in. */
+export type PersonaDraft = PersonaFields & Pick<Persona, "name" | "instructions" | "metadata">;
+
+const FIELD_NAMES = Object.keys(PersonaFields.shape);
+
+export const readPersonaFile = (path: string): ParsedPersona =>
+  parsePersona(readTextFile(path, MAX_PERSONA_BYTES), path);
+
+/** Throws `bad-request` with the file, line and field. The name defaults to `file` without its folder and extension. */
+export function parsePersona(text: string, file: string): ParsedPersona {
+  const { draft, yaml } = parsePersonaDraft(text, file);
+  return { persona: completePersona(draft, yaml), warnings: yaml.warnings };
+}
+
+export function parsePersonaDraft(text: string, file: string): { draft: PersonaDraft; yaml: YamlFile } {
+  if (Buffer.byteLength(text) > MAX_PERSONA_BYTES) {
+    throw badRequest(`${file} is too large: the limit is ${MAX_PERSONA_BYTES} bytes`, "shorten the instructions");
+  }
+  const lines = text.split(/\r\n?|\n/);
+  const start = lines.findIndex((line) => line.trim() !== "");
+  if (lines[start]?.trim() !== "---") {
+    throw badRequest(`${file}:1: the front matter is missing`, "begin with fields such as agent between two --- lines");
+  }
+  const end = lines.findIndex((line, index) => index > start && /^(?:---|\.\.\.)\s*$/.test(line));
+  if (end === -1) {
+    throw badRequest(`${file}:${start + 1}: the front matter is not closed`, "add a --- line before the instructions");
+  }
+  // The empty lines keep YAML's line numbers equal to the file's.
+  const yaml = parseYamlFile("\n".repeat(start + 1) + lines.slice(start + 1, end).join("\n"), file);
+  const { name } = parsePath(file);
+  const fields = parsePersonaFields({ name, ...omitEmpty(yaml.fields) }, yaml);
+  const instructions = lines.slice(end + 1).join("\n");
+  return { draft: { ...fields, name: fields.name ?? name, instructions: instructions.trim() }, yaml };
+}
+
+/** Validates the known fields at `path`, and collects other scalars as metadata. */
+export function parsePersonaFields(
+  given: Readonly<Record<string, unknown>>,
+  yaml: YamlFile,
+  path: FieldPath = [],
+): PersonaFields & Pick<Persona, "metadata"> {
+  const metadata: [string, string][] = [];
+  for (const [key, value] of Object.entries(given)) {
+    if (FIELD_NAMES.includes(key)) continue;
+    if (typeof value === "string") metadata.push([key, value]);
+    const similar = similarName(key, FIELD_NAMES);
+    if (similar === undefined && typeof value === "string") continue;
+    const hint = similar === undefined ? "" : `; did you mean ${similar}?`;
+    yaml.warnings.push(yaml.describe([...path, key], `this field has no effect${hint}`));
+  }
+  return { ...yaml.parse(PersonaFields, given, path), metadata: Object.fromEntries(metadata) };
+}
+
+/** Fills in the defaults and checks that the fields agree with each other. */
+export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: FieldPath = []): Persona {
+  const { subscribe = [], allowSubscribe = subscribe, allowPublish = [], permissions = "ask" } = draft;
+  const forbidden = subscribe.find((channel) => containedIn(allowSubscribe, channel) === undefined);
+  if (forbidden !== undefined) {
+    throw yaml.error([...path, "subscribe"], `${forbidden} is not in allowSubscribe`, "add it to allowSubscribe");
+  }
+  if (draft.command === undefined && COMMAND_PRESETS.some((preset) => preset === draft.agent)) {
+    throw yaml.error([...path, "agent"], `${draft.agent} needs a command`, "add one, as in command: [node, agent.js]");
+  }
+  return { ...draft, subscribe, allowSubscribe, allowPublish, permissions };
+}
+
+/** Returns file text that `parsePersona` reads back as the same persona. */
+export function formatPersona({ instructions, metadata, turnTimeout, supervise, ...fields }: Persona): string {
+  const duration = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : `${ms}ms`);
+  const frontMatter = {
+    ...metadata,
+    ...fields,
+    turnTimeout: duration(turnTimeout),
+    supervise:
+      typeof supervise === "object" ? { ...supervise, restartWindow: duration(supervise.restartWindow) } : supervise,
+  };
+  const yaml = stringify(frontMatter, { aliasDuplicateObjects: false, sortMapEntries: true, lineWidth: 0 });
+  return `---\n${yaml}---\n${instructions}\n`;
+}
