@@ -18,6 +18,7 @@ export type BackgroundOptions = {
   readonly space: string;
   readonly port?: number | undefined;
   readonly auth?: AuthMode | undefined;
+  readonly without?: readonly string[] | undefined;
 };
 
 export type LauncherMessage =

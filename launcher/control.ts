@@ -6,7 +6,7 @@
  * 2. `stopPlane` resolves only after every recorded process has exited.
  */
 import { existsSync } from "node:fs";
-import { daemonsFor } from "../shared/trust/daemons.ts";
+import { OPTIONAL_DAEMONS, daemonsFor } from "../shared/trust/daemons.ts";
 import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
 import { sendsNatsGreeting } from "./broker-process.ts";
 import { isLocked } from "./lock.ts";
@@ -39,7 +39,8 @@ export async function planeStatus(state: string): Promise<PlaneStatus> {
     return { kind: "none" };
   }
   if (!isAlive(record.launcher)) return { kind: "crashed", record, left: liveChildren(record) };
-  const children = await Promise.all(["broker", ...daemonsFor(record.auth)].map((name) => childStatus(record, name)));
+  const daemons = record.daemons ?? daemonsFor(record.auth, OPTIONAL_DAEMONS);
+  const children = await Promise.all(["broker", ...daemons].map((name) => childStatus(record, name)));
   return { kind: "running", record, children };
 }
 

@@ -31,6 +31,8 @@ export const PlaneRecord = z.looseObject({
   space: z.string(),
   brokerVersion: z.string(),
   startedAt: z.string(),
+  /** The daemons that should be running. Missing if the launcher is older than the optional daemons. */
+  daemons: z.array(z.string()).optional(),
   children: z.array(ChildRecord),
 });
 export type PlaneRecord = z.infer<typeof PlaneRecord>;

@@ -40,6 +40,8 @@ export type PlaneOptions = {
   readonly port?: number | undefined;
   /** Defaults to the saved mode, or `user`. */
   readonly auth?: AuthMode | undefined;
+  /** Optional daemons that are not started. */
+  readonly without?: readonly string[] | undefined;
   readonly report: Report;
   /** Cancels start-up and background credential renewal. */
   readonly signal: AbortSignal;
@@ -109,6 +111,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   const server = `nats://${LOOPBACK}:${port}`;
   const timed = stepTimer(report);
   const isOpen = auth === "open";
+  const daemons = daemonsFor(auth, options.without);
 
   const binary = findBroker(process.env);
   const version = await timed("trust", "keys and broker configuration", async () => {
@@ -128,6 +131,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     space,
     brokerVersion: version,
     startedAt: new Date().toISOString(),
+    daemons,
     children: [],
   });
   const startChild = async (name: string, launch: () => Promise<Child>): Promise<void> => {
@@ -166,7 +170,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
       });
     });
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
-  await Promise.all(daemonsFor(auth).map((name) => timed(name, DAEMONS[name].purpose, () => startDaemon(name))));
+  await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, () => startDaemon(name))));
   recorder.phase("ready");
   if (!isOpen) {
     const otherSpaces = knownSpaces(state).filter((name) => name !== space);

@@ -1,6 +1,7 @@
 /** `cotal up`: starts a local broker and services, in the foreground or background. */
 import { type Command, Option } from "commander";
 import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
+import { OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
 import { startInBackground } from "../../launcher/background.ts";
 import type { PlaneEvent, PlaneInfo } from "../../launcher/events.ts";
 import { livePlane } from "../../launcher/plane-record.ts";
@@ -18,6 +19,7 @@ type UpOptions = {
   readonly port?: number;
   readonly auth?: AuthMode;
   readonly open?: boolean;
+  readonly without?: readonly string[];
   readonly detach?: boolean;
 };
 
@@ -29,6 +31,11 @@ export function registerUp(program: Command): void {
     .option("--port <n>", "broker port (default: 4222)", wholeNumber("--port", 1, 65_535))
     .addOption(new Option("--auth <mode>", "authentication mode (default: user)").choices(AuthMode.options))
     .option("--open", "same as --auth open: no authentication, for experiments only")
+    .addOption(
+      new Option("--without <services>", `do not start these services: ${OPTIONAL_DAEMONS.join(",")}`)
+        .env("COTAL_WITHOUT")
+        .argParser(parseOptionalDaemons),
+    )
     .option("--detach", "run in the background; stop with cotal down");
   handle<UpOptions>(command, up);
 }
@@ -44,6 +51,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     space: spaceOf(options),
     port: options.port,
     auth: parseAuthMode(options),
+    without: options.without,
   };
   const steps: PlaneEvent[] = [];
   const report = (event: PlaneEvent): void => {
@@ -59,6 +67,15 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
   const until = outputFailureSignal();
   await runPlane({ ...launchOptions, report, until, ready: (details) => printReady(out, details, steps, false) });
   out.item({ kind: "stopped", state: launchOptions.state }, "Stopped.");
+}
+
+function parseOptionalDaemons(list: string): string[] {
+  const names = list.split(/[\s,]+/).filter((name) => name !== "");
+  const invalid = names.find((name) => !OPTIONAL_DAEMONS.includes(name));
+  if (invalid === undefined) return names;
+  throw new UsageError(`${JSON.stringify(invalid)} is not an optional service`, {
+    next: `list any of ${OPTIONAL_DAEMONS.join(", ")}`,
+  });
 }
 
 function parseAuthMode({ auth, open }: UpOptions): AuthMode | undefined {

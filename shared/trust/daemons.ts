@@ -48,8 +48,11 @@ export type DaemonName = keyof typeof TABLE;
 export const DAEMONS: Readonly<Record<DaemonName, DaemonSpec>> = TABLE;
 export const DAEMON_NAMES = Object.keys(TABLE) as readonly DaemonName[];
 
-export const daemonsFor = (mode: AuthMode): DaemonName[] =>
-  DAEMON_NAMES.filter((name) => DAEMONS[name].modes.includes(mode));
+/** Daemons that `cotal up --without` can leave out. Messaging and endpoints work without them. */
+export const OPTIONAL_DAEMONS: readonly string[] = ["manager", "workflow", "serving"];
+
+export const daemonsFor = (mode: AuthMode, without: readonly string[] = []): DaemonName[] =>
+  DAEMON_NAMES.filter((name) => DAEMONS[name].modes.includes(mode) && !without.includes(name));
 
 /** The name of one of a daemon's own settings, such as `COTAL_AUTH_KEYS`. */
 export const daemonVariable = (name: DaemonName, suffix: string): `COTAL_${string}` =>

@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Subprocess, execa } from "execa";
 import { expect } from "vitest";
 import { timingsEnv } from "../../shared/async/timings.ts";
+import { type DaemonName, OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
 import { freePort } from "./nats-server.ts";
 import { auditIssues } from "./issued-audit.ts";
 import { recordState, printed } from "./printed.ts";
@@ -115,13 +116,18 @@ function itemsOf(text: string): Item[] {
     .map((line) => JSON.parse(line) as Item);
 }
 
-/** Excludes the developer's settings and disables colour. */
+/** Excludes the developer's settings and disables colour. To save time, optional daemons start only with `withDaemons`. */
 function cleanEnv(): Record<string, string> {
   const kept = Object.entries(process.env).filter(
     (entry): entry is [string, string] =>
       entry[1] !== undefined && !/^(?:COTAL_|FORCE_COLOR$|NO_COLOR$|NODE_OPTIONS$|VITEST)/.test(entry[0]),
   );
-  return Object.fromEntries(kept);
+  return { ...Object.fromEntries(kept), COTAL_WITHOUT: OPTIONAL_DAEMONS.join(",") };
+}
+
+/** The argument that makes `up` or `startPlane` start these optional daemons. */
+export function withDaemons(...names: string[]): string {
+  return `--without=${OPTIONAL_DAEMONS.filter((name) => !names.includes(name)).join(",")}`;
 }
 
 export type TestPlane = {
@@ -133,7 +139,7 @@ export type TestPlane = {
   /** Runs a command with `--json`. Throws on a non-zero exit. */
   readonly json: (...args: string[]) => Promise<Item[]>;
   readonly start: (...args: string[]) => Running;
-  readonly pid: (child: "launcher" | "broker" | "provisioner" | "auth" | "delivery") => number;
+  readonly pid: (child: "launcher" | "broker" | DaemonName) => number;
   readonly stop: () => Promise<void>;
 };
 
