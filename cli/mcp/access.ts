@@ -3,6 +3,8 @@ import { existsSync } from "node:fs";
 import { livePlane } from "../../launcher/plane-record.ts";
 import type { Credentials } from "../../shared/client/auth/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { CapabilityName } from "../../shared/protocol/endpoint/capabilities.ts";
 import { parseCreds, readCredsFile } from "../../shared/trust/creds.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { memberCredentials } from "../auth/identity.ts";
@@ -23,6 +25,16 @@ export type Access = {
 
 /** Also renews a stored credentials file that expires soon. */
 export async function lookUpAccess(options: McpOptions, out: Output): Promise<Access> {
+  const access = await readAccess(options, out);
+  if (access.permissions?.capabilities.includes(CapabilityName.Approve) !== true) return access;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "an agent cannot use an identity with the capability approve, which is for people",
+    "use another identity, or remove that capability from its grant",
+  );
+}
+
+async function readAccess(options: McpOptions, out: Output): Promise<Access> {
   const target = resolveTarget(options);
   // Otherwise the space would be assumed open, and an identity would be written to an unused state directory.
   if (options.creds === undefined && !isKnownSpace(target)) throw notRunningError(target.state);

@@ -16,6 +16,9 @@ import { loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
 import { jsonObject } from "../../shared/trust/nats-jwt.ts";
 import type { FaceRoute } from "./edge/http.ts";
 import { type IdentityProvider, ProofFault, createIdentityProvider } from "./edge/idp.ts";
+import { type Principal, principal } from "../../shared/protocol/base/principals.ts";
+import { ownerToken } from "../../shared/trust/owner.ts";
+import type { AuthKeys } from "./keys.ts";
 
 export const DEV_ISSUER_NOTICE =
   "THE DEVELOPMENT ISSUER IS ON: anyone who can read the exchange's capability file is signed in as this space's user";
@@ -91,6 +94,11 @@ export async function createDevIssuer({ folder, space, now }: DevIssuerOptions):
       },
     }),
   };
+}
+
+/** The actor that the command line uses when it signs in with this issuer. */
+export function developerPrincipal({ folder, ownerSecret }: AuthKeys, space: string): Principal {
+  return principal(ownerToken(ownerSecret, `${ISSUER}${space}`, loadOrCreateDevIssuer(folder).subject), "cli");
 }
 
 /** Unverified. Use it only to choose a verifier. */

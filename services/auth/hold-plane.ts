@@ -33,6 +33,7 @@ import { noPlane } from "./plane/dependencies.ts";
 import { type PruneDeps, checkEvidence, startEvidencePruning } from "./plane/prune-natkeys.ts";
 import { type ScannerConnection, type Scanners, openScanners } from "./plane/scanners.ts";
 import type { EvidenceTelemetry } from "./telemetry/evidence.ts";
+import { upgradeDeveloperGrant } from "./plane/developer.ts";
 
 export type HoldOptions = {
   readonly evidence: EvidenceTelemetry;
@@ -120,6 +121,7 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
     onState: options.onPlane,
     whileHeld: async () => {
       await deps.recordIssued();
+      await upgradeDeveloperGrant(deps.chatDeps);
       return startHolderTasks(options, deps, pruneDeps);
     },
     now: Date.now,

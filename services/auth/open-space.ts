@@ -19,6 +19,7 @@ import type { SpaceScope } from "../../shared/service/scope.ts";
 import { applyUpgrades } from "../../shared/service/upgrade.ts";
 import { bearerAudience } from "../../shared/trust/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
+import { developerPrincipal } from "./dev-issuer.ts";
 import { type HoldOptions, heldScanners, holdPlane } from "./hold-plane.ts";
 import { readAuthKeys } from "./keys.ts";
 import { type EdgeSettings, type OpenEdge, openEdge } from "./open-edge.ts";
@@ -79,6 +80,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const call = daemonCalls(front, space, me);
   const source: PlaneSource = {
     ...options.plane,
+    developer: options.edge.devIssuer ? developerPrincipal(keys, space) : undefined,
     space,
     store,
     ledger,

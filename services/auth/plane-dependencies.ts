@@ -30,7 +30,7 @@ import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "
 import { createConnectionCheck } from "../../shared/broker/cluster/principal-connections.ts";
 import type { RemotePlane } from "./plane/remote-plane.ts";
 
-export type PlaneSettings = Pick<PlaneDeps, "policy" | "defaults" | "actorsPerOwner" | "localManager">;
+export type PlaneSettings = Pick<PlaneDeps, "policy" | "defaults" | "actorsPerOwner" | "localManager" | "developer">;
 
 export type PlaneSource = PlaneSettings & {
   readonly space: string;
@@ -89,6 +89,7 @@ export function createPlaneDeps(source: PlaneSource): PlaneDeps {
     defaults,
     actorsPerOwner,
     localManager,
+    developer: source.developer,
     frontAccount: keys.file.front,
     // Lifecycle heads record who activated them under this name. Here that is the auth service itself.
     managerInstance: keys.uid,
@@ -171,6 +172,7 @@ async function assertPermissionsFitJwt(
       ...(row.role === undefined ? {} : { role: row.role }),
       commands,
       serves,
+      capabilities: row.capabilities,
     },
     account: Account.Front,
     accountKey: keys.file.front,

@@ -6,12 +6,11 @@
  * 1. The only `$JS.API` subjects granted are pulls from the holder's own consumers.
  * 2. Every permission applies to the front account. Clients cannot reach the store account.
  * 3. Every publish grant fixes the sender tokens to the holder's, so senders cannot be forged (§3).
- * 4. A capability grants only commands of user-defined endpoints. Targeted commands are limited to the `self` and
- *    `owner` modes (§13.2).
+ * 4. A capability that names an endpoint grants only commands of user-defined endpoints. Targeted commands are limited
+ *    to the `self` and `owner` modes (§13.2).
  */
 import {
   AuthzMode,
-  type Caller,
   DESCRIBE,
   EndpointName,
   Route,
@@ -22,7 +21,8 @@ import { Plane, spaceSubjects } from "../protocol/base/subjects.ts";
 import { inboxGrant, jsAck, jsApi, kvAll, kvKey } from "../protocol/base/broker-subjects.ts";
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../protocol/base/names.ts";
 import { dotForm } from "../protocol/base/principals.ts";
-import { Account, type Row, pub, sub } from "./row.ts";
+import { builtinCapabilityRows } from "./capability-grants.ts";
+import { Account, type HolderScope, type Row, pub, sub } from "./row.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../protocol/endpoint/names.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import {
@@ -40,13 +40,7 @@ import {
   SERVE_COMMANDS,
 } from "./commands.ts";
 
-/** The holder of a credential and its reply inbox. */
-export type HolderScope = {
-  readonly space: string;
-  readonly holder: Caller;
-  /** Nonce of the reply inbox `_INBOX_<uid>_<nonce>`. */
-  readonly inboxNonce: string;
-};
+export type { HolderScope };
 
 /** A command that one of the agent's capabilities allows, as its endpoint currently registers it. */
 export type GrantedCommand = {
@@ -69,6 +63,8 @@ export type AgentScope = HolderScope & {
   readonly commands: readonly GrantedCommand[];
   /** Whether the agent may register and serve endpoints assigned to its owner. */
   readonly serves: boolean;
+  /** The grant's capabilities, some of which add built-in commands (`capability-grants.ts`). */
+  readonly capabilities?: readonly string[];
 };
 
 const front = Account.Front;
@@ -117,11 +113,6 @@ function livenessRows({ space, holder: { principal: me } }: HolderScope): Row[] 
   ]);
 }
 
-function recipientsRow({ space, holder }: HolderScope): Row {
-  const subject = endpointSubjects(space).oneGrant(EndpointName.Delivery, ReadCommand.Recipients, holder);
-  return { account: front, op: "pub", subject, why: "whether a message has recipients", optional: true };
-}
-
 export function agentRows(scope: AgentScope): Row[] {
   const subjects = spaceSubjects(scope.space);
   const names = spaceNames(scope.space);
@@ -145,12 +136,13 @@ export function agentRows(scope: AgentScope): Row[] {
       "§8 delivery status of own inbox and messages",
       EndpointName.Delivery,
     ),
-    recipientsRow(scope),
+    ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
     ...(scope.role === undefined ? [] : roleRows(scope, scope.role)),
     ...scope.commands.flatMap((granted) => capabilityRows(scope, granted)),
     ...(scope.serves ? commandRows(scope, SERVE_COMMANDS, "register own endpoints") : []),
+    ...builtinCapabilityRows(scope, scope.capabilities ?? []),
   ];
 }
 

@@ -3,6 +3,15 @@
  *
  * Credentials, the manual's profile reference and the permission tests are all generated from these rows.
  */
+import type { Caller } from "../protocol/endpoint/grammar.ts";
+
+/** The holder of a credential and its reply inbox. */
+export type HolderScope = {
+  readonly space: string;
+  readonly holder: Caller;
+  /** Nonce of the reply inbox `_INBOX_<uid>_<nonce>`. */
+  readonly inboxNonce: string;
+};
 
 /** The broker account that a row applies to. */
 export const Account = { Front: "front", Store: "store", Auth: "auth", System: "system" } as const;
@@ -14,8 +23,6 @@ export type Row =
       readonly op: "pub";
       readonly subject: string;
       readonly why: string;
-      /** Left out of a credential that would otherwise exceed the size limit. Clients must work without it. */
-      readonly optional?: true;
     }
   | {
       readonly account: Account;

@@ -2,11 +2,19 @@
  * Credential size limits and the broker settings they need (§13.9). Oversized credentials are rejected at mint time
  * because the broker silently drops a connection that exceeds its control line limit.
  */
-import { ErrorCode, notExecuted } from "../protocol/base/errors.ts";
-import type { Permissions } from "./permissions.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../protocol/base/errors.ts";
+import { type AgentScope, agentRows } from "./client-profiles.ts";
+import { type Permissions, permissionsOf } from "./permissions.ts";
+import { Account } from "./row.ts";
 
-/** Maximum size of a user JWT. */
-export const MAX_JWT_BYTES = 16 * 1024;
+/** Maximum size of a user JWT. It leaves room in the CONNECT line for the signature and options. */
+export const MAX_JWT_BYTES = 60 * 1024;
+
+/**
+ * Maximum total size of the subjects that a grant adds for its channels and for commands of user-defined endpoints.
+ * Built-in permissions do not count, so a version that adds some still accepts every existing grant.
+ */
+export const MAX_GRANT_BYTES = 16 * 1024;
 
 /** Minimum `max_control_line` of the broker, in bytes. */
 export const REQUIRED_CONTROL_LINE = 65_536;
@@ -50,22 +58,32 @@ export function serverLimitProblems(limits: ServerLimits): readonly { readonly w
   ];
 }
 
-/** Bytes reserved in the CONNECT line for the signature and options. */
-const CONNECT_OVERHEAD = 2048;
-
-/**
- * Rejects an oversized JWT. The error names the longest requested channel or command, since the caller can shorten
- * those.
- */
-export function checkJwtSize(jwt: string, permissions: Permissions, requested: readonly string[] = []): void {
+export function checkJwtSize(jwt: string, permissions: Permissions): void {
   const size = Buffer.byteLength(jwt);
-  if (size <= MAX_JWT_BYTES && size + CONNECT_OVERHEAD <= REQUIRED_CONTROL_LINE) return;
-  const entries = requested.length > 0 ? requested : [...permissions.pub.allow, ...permissions.sub.allow];
+  if (size <= MAX_JWT_BYTES) return;
+  throw tooLarge("credential", size, MAX_JWT_BYTES, [...permissions.pub.allow, ...permissions.sub.allow]);
+}
+
+/** The error names the longest channel or command, since the caller can shorten those. */
+export function checkGrantSize(scope: AgentScope): void {
+  const { allowSubscribe, allowPublish, commands } = scope;
+  const size = subjectBytes(scope) - subjectBytes({ ...scope, allowSubscribe: [], allowPublish: [], commands: [] });
+  if (size <= MAX_GRANT_BYTES) return;
+  const commandNames = commands.map(({ endpoint, command }) => `${endpoint} ${command}`);
+  throw tooLarge("grant", size, MAX_GRANT_BYTES, [...allowSubscribe, ...allowPublish, ...commandNames]);
+}
+
+function subjectBytes(scope: AgentScope): number {
+  const { pub, sub } = permissionsOf(agentRows(scope), Account.Front);
+  return Buffer.byteLength([...pub.allow, ...sub.allow, ...sub.deny].join(""));
+}
+
+function tooLarge(what: string, size: number, limit: number, entries: readonly string[]): CotalError {
   const longest = entries.reduce((a, b) => (b.length > a.length ? b : a), "");
   const excerpt = longest.length > 120 ? `${longest.slice(0, 120)}…` : longest;
-  throw notExecuted(
+  return notExecuted(
     ErrorCode.ResourceExhausted,
-    `the credential would take ${size} bytes, over the limit of ${MAX_JWT_BYTES}; ` +
+    `the ${what} would take ${size} bytes, over the limit of ${limit}; ` +
       `it lists ${entries.length} entries, the longest has ${longest.length} characters: ${excerpt}`,
     "use fewer or shorter channel names, a pattern such as team.>, or fewer capabilities",
   );

@@ -2,7 +2,7 @@
  * Mints NATS user JWTs with a profile's permissions (`shared/grants`), and reads the holder's identity back from them.
  *
  * Invariants
- * 1. Permissions come only from an implemented profile. Optional ones are dropped if the JWT would be too large.
+ * 1. Permissions come only from an implemented profile.
  * 2. The JWT's `name` is the holder's principal, which the broker shows in connection lists.
  * 3. Every JWT has connection limits and an expiry.
  * 4. Signing is synchronous and uses `node:crypto` for speed, because the callout mints a JWT for each connection.
@@ -11,7 +11,7 @@ import { decode } from "@nats-io/jwt";
 import { z } from "zod";
 import type { Account } from "../grants/row.ts";
 import { type BuiltProfile, PROFILES, type ScopeOf, isBuilt, profileRows } from "../grants/matrix.ts";
-import { MAX_JWT_BYTES, checkJwtSize } from "../grants/size-limits.ts";
+import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize, checkJwtSize } from "../grants/size-limits.ts";
 import { type Permissions, permissionsOf } from "../grants/permissions.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../protocol/base/errors.ts";
 import { ACCOUNT_NKEY, USER_NKEY } from "../protocol/base/grammar.ts";
@@ -64,7 +64,7 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     );
   }
   if (!isPublicKey(USER_NKEY, request.userKey)) throw badRequest("the subject of a user JWT must be a public user key");
-  const rules = profileRows(request.profile, request.scope);
+  const permissions = permissionsOf(profileRows(request.profile, request.scope), request.account);
   const { holder, inboxNonce, space } = request.scope;
   const tags = [
     `profile:${request.profile}`,
@@ -75,41 +75,31 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     ...(request.name === undefined ? [] : [`name:${Buffer.from(request.name).toString("hex")}`]),
     ...(request.capabilities ?? []).map((capability) => `may:${capability}`),
   ];
-  const sign = (permissions: Permissions): string =>
-    signedJwt(
-      {
-        sub: request.userKey,
-        // The NATS JWT library's default. A broker in operator mode ignores it.
-        aud: "NATS",
-        name: dotForm(holder.principal),
-        iat: request.issued ?? Math.floor(Date.now() / 1000),
-        exp: request.expires,
-        nats: {
-          ...permissionClaims(permissions, profile),
-          subs: request.limits.subs,
-          payload: request.limits.payload,
-          data: -1,
-          bearer_token: false,
-          issuer_account: request.accountKey,
-          tags,
-          type: "user",
-        },
+  const jwt = signedJwt(
+    {
+      sub: request.userKey,
+      // The NATS JWT library's default. A broker in operator mode ignores it.
+      aud: "NATS",
+      name: dotForm(holder.principal),
+      iat: request.issued ?? Math.floor(Date.now() / 1000),
+      exp: request.expires,
+      nats: {
+        ...permissionClaims(permissions, profile),
+        subs: request.limits.subs,
+        payload: request.limits.payload,
+        data: -1,
+        bearer_token: false,
+        issuer_account: request.accountKey,
+        tags,
+        type: "user",
       },
-      request.signer,
-    );
-  let permissions = permissionsOf(rules, request.account);
-  let jwt = sign(permissions);
-  if (jwt.length > MAX_JWT_BYTES) {
-    const required = rules.filter((rule) => !("optional" in rule));
-    permissions = permissionsOf(required, request.account);
-    jwt = sign(permissions);
-  }
+    },
+    request.signer,
+  );
   const { scope } = request;
-  checkJwtSize(jwt, permissions, [
-    ...("allowSubscribe" in scope ? scope.allowSubscribe : []),
-    ...("allowPublish" in scope ? scope.allowPublish : []),
-    ...("allowPublish" in scope ? scope.commands.map(({ endpoint, command }) => `${endpoint} ${command}`) : []),
-  ]);
+  // A smaller JWT cannot contain an oversized grant, so most logins skip this check.
+  if (jwt.length > MAX_GRANT_BYTES && "serves" in scope) checkGrantSize(scope);
+  checkJwtSize(jwt, permissions);
   return { jwt, permissions };
 }
 

@@ -1,11 +1,8 @@
 /**
- * The largest supported credentials: an agent with channel lists, a role and three endpoints of twelve commands in
+ * Large credentials that must be supported: an agent with channel lists, a role and three endpoints of twelve commands in
  * modes `self` and `owner`, and an instance that serves twelve commands.
  *
- * Invariants
- * 1. Every byte is reproducible, because the keys are fixed and Ed25519 is deterministic.
- * 2. They reach the size limit with realistic names. With 64-character names they would be twice as large and be
- *    rejected.
+ * Every byte is reproducible, because the keys are fixed and Ed25519 is deterministic.
  */
 import type { GrantedCommand } from "../../shared/grants/client-profiles.ts";
 import type { ScopeOf } from "../../shared/grants/matrix.ts";

@@ -165,7 +165,7 @@ function profileOf(
   switch (act.view) {
     case undefined: {
       const lists = { allowSubscribe, allowPublish, ...(role === undefined ? {} : { role }) };
-      return { profile: "agent", scope: { ...scope, ...lists, ...opened } };
+      return { profile: "agent", scope: { ...scope, ...lists, ...opened, capabilities } };
     }
     case View.ManagerCaller:
       return { profile: act.view, scope: { ...scope, managerInstanceId: act.managerInstanceId, capabilities } };

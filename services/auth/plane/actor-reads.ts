@@ -8,7 +8,7 @@ import { type LedgerStore, type Row, readRow } from "../../../shared/ledger/stor
 import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm, samePrincipal } from "../../../shared/protocol/base/principals.ts";
 import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { excessPermission } from "./envelope.ts";
+import { excessDelegation } from "./envelope.ts";
 
 /** Maximum length of a delegation chain. */
 export const MAX_DEPTH = 8;
@@ -34,7 +34,7 @@ export async function delegationViolation(ledger: LedgerStore, row: ActorRow): P
     if (parent?.state !== "active" || parent.lifecycleUid !== lifecycleUid) {
       return `its parent ${dotForm(parentPrincipal)} is no longer granted`;
     }
-    const excess = excessPermission(parent, child);
+    const excess = excessDelegation(parent, child);
     if (excess !== undefined) return `${excess}, which its parent ${dotForm(parentPrincipal)} may not`;
     child = parent;
   }

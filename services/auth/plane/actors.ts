@@ -17,7 +17,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/bas
 import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
 import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
 import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import { grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
@@ -32,6 +32,7 @@ import { type PlaneDeps, assertHoldsPlane, retryLedgerConflicts } from "./depend
 import { activateForRetirement, tryActorRetirement, finishActorRetirement } from "./retire.ts";
 import { listFrozenGates } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
+import { withDeveloperCapabilities } from "./developer.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {
@@ -109,6 +110,13 @@ async function grantOnce(deps: PlaneDeps, grant: Grant): Promise<GrantResult> {
       "set secretDigest only when kind is managed",
     );
   }
+  if (grant.kind === "managed" && grant.capabilities.includes(CapabilityName.Approve)) {
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      "a managed agent cannot have the capability approve, which is for people",
+      "remove it from the agent's capabilities",
+    );
+  }
   const found = await readActor(deps.ledger, who);
   const existing = found?.value.state === "active" ? found.value : undefined;
   if (existing !== undefined && existing.kind !== grant.kind) {
@@ -118,7 +126,7 @@ async function grantOnce(deps: PlaneDeps, grant: Grant): Promise<GrantResult> {
       "choose another name, or revoke it first",
     );
   }
-  const row: ActorRow = {
+  const row = withDeveloperCapabilities(deps.developer, {
     v: 1,
     ...who,
     lifecycleUid: existing?.lifecycleUid ?? generateLifecycleUid(deps.random),
@@ -129,7 +137,7 @@ async function grantOnce(deps: PlaneDeps, grant: Grant): Promise<GrantResult> {
     ...(await parentOf(deps, grant, who)),
     ...(grant.secretDigest === undefined ? {} : { secretDigest: grant.secretDigest }),
     at: deps.now(),
-  };
+  });
   const violation = await delegationViolation(deps.ledger, row);
   if (violation !== undefined) {
     throw notExecuted(

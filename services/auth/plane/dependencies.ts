@@ -71,6 +71,8 @@ export type PlaneDeps = {
   readonly policy: EnrolPolicy;
   /** Permissions of actors created under the `auto` policy. */
   readonly defaults: ActorLists;
+  /** The `cli` actor of the development issuer's user, if that issuer is enabled. */
+  readonly developer?: Principal | undefined;
   /** Maximum number of actors that an owner can create by signing in. */
   readonly actorsPerOwner: number;
   /** Default manager instance for users who do not request one (§10). */

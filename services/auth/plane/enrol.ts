@@ -29,6 +29,7 @@ import { normalisePermissions } from "./envelope.ts";
 import { type PlaneDeps, assertHoldsPlane, isNoPlane, retryLedgerConflicts } from "./dependencies.ts";
 import type { KeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import type { ForwardedSignIn } from "./remote-plane.ts";
+import { withDeveloperCapabilities } from "./developer.ts";
 
 /** Reserved for chat sessions (§10) and services (§13.1). */
 const RESERVED_PREFIXES = ["chat_", "svc_"] as const;
@@ -193,7 +194,7 @@ async function createActorRow(deps: PlaneDeps, who: Principal, signIn: Forwarded
       "use an existing actor: cotal actor list",
     );
   }
-  const row: ActorRow = {
+  const row = withDeveloperCapabilities(deps.developer, {
     v: 1,
     ...who,
     lifecycleUid: generateLifecycleUid(deps.random),
@@ -202,7 +203,7 @@ async function createActorRow(deps: PlaneDeps, who: Principal, signIn: Forwarded
     name: checkName(signIn.name),
     ...normalisePermissions(defaults),
     at: deps.now(),
-  };
+  });
   await deps.assertPermissionsFitJwt(row);
   const revision = await ledger.create("auth", actorKey.actor(who), row);
   return { value: row, revision };

@@ -3,7 +3,11 @@
  * parent. Being covered by several entries together is not enough.
  */
 import { containedIn, minimalList } from "../../../shared/protocol/base/channels.ts";
-import { containsCapability, sortedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
+import {
+  CapabilityName,
+  containsCapability,
+  sortedCapabilities,
+} from "../../../shared/protocol/endpoint/capabilities.ts";
 
 /** An actor's permissions. Channel entries may contain NATS wildcards. */
 export type ActorLists = {
@@ -24,6 +28,12 @@ export function excessPermission(parent: ActorLists, child: ActorLists): string 
     (inner) => !parent.capabilities.some((outer) => containsCapability(outer, inner)),
   );
   return capability === undefined ? undefined : `it has the capability ${capability}`;
+}
+
+/** Like `excessPermission`, but a parent with `assign-roles` may delegate any role. */
+export function excessDelegation(parent: ActorLists, child: ActorLists): string | undefined {
+  const assignsRoles = parent.capabilities.includes(CapabilityName.AssignRoles);
+  return excessPermission(parent, assignsRoles ? { ...child, role: undefined } : child);
 }
 
 /** Returns the canonical form, so that equal grants produce equal rows. */

@@ -176,6 +176,7 @@ async function mintJwt(
     ...(plan.role === undefined ? {} : { role: plan.role }),
     commands: plan.resolved.commands,
     serves: plan.resolved.serves,
+    capabilities: plan.capabilities ?? [],
   };
   const { jwt } = await mintUser<BuiltProfile>({
     profile: plan.profile,

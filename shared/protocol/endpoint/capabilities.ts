@@ -1,7 +1,7 @@
 /**
  * Parses and compares capabilities, the entries of a grant that allow commands or administration (§9). The forms are:
  *
- * - `supervise`: a built-in word, either `serve` or a scope from `views.ts`.
+ * - `supervise`: a built-in word, such as `serve`, a `CapabilityName` or a scope from `views.ts`.
  * - `com.example.echo`: the endpoint's commands that are declared without a `capability` field.
  * - `com.example.echo:audit`: its commands that are declared with `capability: "audit"`.
  * - `com.example.echo@all`: as without the suffix, plus calling all instances at once.
@@ -20,13 +20,25 @@ import { Scope } from "./views.ts";
 /** Allows registering and serving the endpoints assigned to the actor's owner. */
 export const SERVE_CAPABILITY = "serve";
 
+/** Capabilities for agents and workflows. */
+export const CapabilityName = {
+  Spawn: Scope.Spawn,
+  Run: "run",
+  /** For people only. A managed agent or `cotal mcp` never has it. */
+  Approve: "approve",
+  /** Allows giving a child actor any role. Otherwise a child can hold only its parent's role. */
+  AssignRoles: "assign-roles",
+} as const;
+
 /** Maximum number of capabilities per actor (§9). */
 export const MAX_CAPABILITIES = 32;
 
 const ALL = "@all";
 
 /** The built-in capabilities. */
-export const CAPABILITY_WORDS: readonly string[] = [...Object.values(Scope), SERVE_CAPABILITY];
+export const CAPABILITY_WORDS: readonly string[] = [
+  ...new Set([...Object.values(Scope), SERVE_CAPABILITY, ...Object.values(CapabilityName)]),
+];
 
 export type Capability =
   | { readonly kind: "word"; readonly word: string }

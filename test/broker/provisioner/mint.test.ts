@@ -6,7 +6,7 @@ import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { streamState } from "../../../shared/broker/streams/ensure.ts";
 import { leaderLast } from "../../../shared/broker/storage/reads.ts";
 import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { MAX_JWT_BYTES } from "../../../shared/grants/size-limits.ts";
+import { MAX_GRANT_BYTES } from "../../../shared/grants/size-limits.ts";
 import { inboxPrefix, jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream, dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
 import { dotForm, generateLifecycleUid, generateNonce } from "../../../shared/protocol/base/principals.ts";
@@ -147,9 +147,9 @@ describe("a mint", () => {
   });
 
   test("PD.12: the largest credential that is minted connects", async () => {
-    const channels = Array.from({ length: 130 }, (_, index) => `area-${index}.some-longer-channel-name`);
+    const channels = Array.from({ length: 300 }, (_, index) => `area-${index}.some-longer-channel-name`);
     const largest = await space.mint({ actor: "largest", subscribe: channels });
-    expect(largest.jwt.length).toBeGreaterThan(MAX_JWT_BYTES * 0.7);
+    expect(largest.jwt.length).toBeGreaterThan(MAX_GRANT_BYTES * 1.5);
     await (await space.connect(largest)).flush();
   });
 

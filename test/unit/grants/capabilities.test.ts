@@ -1,10 +1,9 @@
 /** Expected permission rows for capabilities and serve credentials, and the size of the largest credentials. */
-import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
-import { type GrantedCommand, NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
-import { MAX_JWT_BYTES } from "../../../shared/grants/size-limits.ts";
+import { type AgentScope, type GrantedCommand, NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
+import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize } from "../../../shared/grants/size-limits.ts";
 import { PROFILES, profileRows } from "../../../shared/grants/matrix.ts";
 import { permissionsOf } from "../../../shared/grants/permissions.ts";
 import { Account } from "../../../shared/grants/row.ts";
@@ -19,6 +18,7 @@ import {
   worstAgent,
   worstService,
 } from "../../support/worst-credentials.ts";
+import { CAPABILITY_WORDS } from "../../../shared/protocol/endpoint/capabilities.ts";
 
 const { commands: _, serves: __, ...ALICE } = EXAMPLE_HOLDERS.agent;
 const { principal, uid } = ALICE.holder;
@@ -150,7 +150,10 @@ describe("PD.06 W132.07 a serve credential", () => {
 });
 
 describe("PD.12 the largest credentials", () => {
-  const sha256 = (text: string): string => createHash("sha256").update(text).digest("hex");
+  const signer = newKey("account");
+  const issuer = { account: Account.Front, accountKey: signer.publicKey, signer, userKey: newKey("user").publicKey };
+  const mint = (scope: AgentScope) =>
+    mintUser({ ...issuer, profile: "agent", scope, expires: 2_000_000_000, limits: { subs: 1, payload: 1 } });
 
   test("an agent with its lists and 3 endpoints of 12 commands in two modes fits reproducibly", async () => {
     expect(new Set(WORST_COMMANDS.map(({ endpoint }) => endpoint)).size).toBe(3);
@@ -158,37 +161,41 @@ describe("PD.12 the largest credentials", () => {
     const [first, second] = await Promise.all([mintWorstAgent(), mintWorstAgent()]);
     expect(second.jwt).toBe(first.jwt);
     expect(first.permissions.pub.allow.filter((entry) => /\.(self|owner)\./.test(entry))).toHaveLength(72);
-    expect(sha256(first.jwt)).toBe("6909c8cc11de7f89ed7b25c126f2e21c4c1b40b35c28f862664b40fe0c80113b");
     expect(first.jwt.length).toBeLessThanOrEqual(MAX_JWT_BYTES);
-    expect(first.jwt.length).toBeGreaterThan(MAX_JWT_BYTES * 0.98);
   });
 
   test("an instance that serves 12 commands fits reproducibly", async () => {
     expect(worstService.commands).toHaveLength(12);
     const [first, second] = await Promise.all([mintWorstService(), mintWorstService()]);
     expect(second.jwt).toBe(first.jwt);
-    expect(sha256(first.jwt)).toBe("0387e60b1a1b0f47c88f8c16694857a69f9e239e1d28ba2ff45f14847552ed1e");
     expect(first.jwt.length).toBeLessThanOrEqual(MAX_JWT_BYTES);
-    expect(first.jwt.length).toBeGreaterThan(MAX_JWT_BYTES * 0.98);
   });
 
-  test("one more command is rejected, naming an entry and a remedy", async () => {
-    const signer = newKey("account");
-    const more = { endpoint: "acme.ops", command: "one-more", modes: ["self", "owner"], scatter: false } as const;
-    const error = await failure(
-      mintUser({
-        profile: "agent",
-        scope: { ...worstAgent, commands: [...WORST_COMMANDS, more] },
-        account: Account.Front,
-        accountKey: signer.publicKey,
-        signer,
-        userKey: newKey("user").publicKey,
-        expires: 2_000_000_000,
-        limits: { subs: 1, payload: 1 },
-        name: "Agent",
-        capabilities: ["a.dev@all", "a.lab@all", "a.ops@all"],
-      }),
-    );
+  test("a grant is limited to exactly 16 KiB of subjects, whatever the built-in permissions take", () => {
+    const reading = (bytes: number) => ({
+      ...worstAgent,
+      commands: [],
+      capabilities: CAPABILITY_WORDS,
+      allowPublish: [],
+      allowSubscribe: [4096, 4096, 4096, bytes - 3 * 4096].map((size, at) =>
+        String(at).repeat(size - "cotal.main.chat.*.*.".length),
+      ),
+    });
+    expect(() => checkGrantSize(reading(16_384))).not.toThrow();
+    expect(refusal(() => checkGrantSize(reading(16_385))).code).toBe("resource-exhausted");
+  });
+
+  test("the built-in permissions of the longest names leave room for the largest grant", async () => {
+    const holder = { principal: { ...principal, actor: "a".repeat(64) }, uid: "u".repeat(32) };
+    const names = { space: "s".repeat(32), holder, role: "r".repeat(64) };
+    const { jwt } = await mint({ ...worstAgent, ...names, commands: [], capabilities: CAPABILITY_WORDS });
+    // JSON quoting and base64 add about half.
+    expect(jwt.length + MAX_GRANT_BYTES * 1.5).toBeLessThan(MAX_JWT_BYTES);
+  });
+
+  test("too many commands are rejected, naming an entry and a remedy", async () => {
+    const more = Array.from({ length: 100 }, (_, at) => ({ ...say, endpoint: "acme.ops", command: `one-more-${at}` }));
+    const error = await failure(mint({ ...worstAgent, commands: [...WORST_COMMANDS, ...more] }));
     expect(error).toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
     expect(error.message).toContain("acme.ops one-more");
     expect(error.next).toContain("fewer capabilities");
@@ -202,9 +209,7 @@ describe("PD.12 the largest credentials", () => {
       allowPublish: ["general", "team.>"],
       role: "builder",
     });
-    // The optional permission does not fit, and is the only one left out.
-    const required = profileRows("agent", worstAgent).filter(({ subject }) => !subject.includes(".recipients."));
-    expect(permissionsOf(required, Account.Front)).toEqual(permissions);
+    expect(permissionsOf(profileRows("agent", worstAgent), Account.Front)).toEqual(permissions);
     expect(permissions.pub.deny).toEqual([]);
   });
 });

@@ -119,19 +119,19 @@ describe("W9.05 a deny never blocks an allowed entry", () => {
 describe("PD.12 size limits", () => {
   const none = of([]);
 
-  test("the limit is exactly 16 KiB", () => {
-    expect(MAX_JWT_BYTES).toBe(16_384);
-    expect(() => checkJwtSize("x".repeat(16_384), none)).not.toThrow();
-    expect(refusal(() => checkJwtSize("x".repeat(16_385), none)).code).toBe("resource-exhausted");
+  test("a JWT is limited to exactly 60 KiB", () => {
+    expect(MAX_JWT_BYTES).toBe(61_440);
+    expect(() => checkJwtSize("x".repeat(61_440), none)).not.toThrow();
+    expect(refusal(() => checkJwtSize("x".repeat(61_441), none)).code).toBe("resource-exhausted");
     // Bytes, not characters.
-    expect(refusal(() => checkJwtSize("é".repeat(8193), none)).code).toBe("resource-exhausted");
+    expect(refusal(() => checkJwtSize("é".repeat(30_721), none)).code).toBe("resource-exhausted");
   });
 
   test("the error gives the longest entry, truncated, and the entry count", () => {
     const long = `c.${"x".repeat(300)}`;
     const rows = [pub(front, "c.short", "w"), sub(front, long, "w"), sub(front, "c.b", "w")];
-    const { message, next, outcome } = refusal(() => checkJwtSize("x".repeat(20_000), of(rows)));
-    expect(message).toContain("20000 bytes");
+    const { message, next, outcome } = refusal(() => checkJwtSize("x".repeat(70_000), of(rows)));
+    expect(message).toContain("70000 bytes");
     expect(message).toContain("3 entries");
     expect(message).toContain(`${long.length} characters`);
     expect(message).toContain(`${long.slice(0, 120)}…`);

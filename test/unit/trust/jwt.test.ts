@@ -16,6 +16,7 @@ import { type MintRequest, mintUser, readUserJwt } from "../../../shared/trust/j
 import { newKey } from "../../../shared/trust/keys.ts";
 import { expectTotal, nearMiss, nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
+import { MAX_JWT_BYTES } from "../../../shared/grants/size-limits.ts";
 
 const EXPIRES = 2_000_000_000;
 const account = newKey("account");
@@ -137,7 +138,7 @@ describe("minting", () => {
     // It has a role but no capabilities, which would share the size limit.
     const scope = { ...EXAMPLE_HOLDERS.agent, ...lists, ...NO_COMMANDS };
     const { jwt } = await mintUser(request("agent", "front", { scope }));
-    expect(jwt.length).toBeLessThanOrEqual(16_384);
+    expect(jwt.length).toBeLessThanOrEqual(MAX_JWT_BYTES);
     expect(readUserJwt(jwt).allowPublish).toEqual([longest]);
   });
 });

@@ -1,0 +1,39 @@
+/**
+ * Lets the user of a local space spawn agents, start runs and approve requests without a grant. The capabilities are
+ * stored in the grant of that user's `cli` actor, so `cotal actor narrow` can remove them.
+ */
+import { type Principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
+import {
+  CapabilityName,
+  MAX_CAPABILITIES,
+  sortedCapabilities,
+} from "../../../shared/protocol/endpoint/capabilities.ts";
+import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { readActor } from "./actor-reads.ts";
+import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
+
+const UPGRADE_DONE = ledgerKey.stage("upgrade-developer-capabilities");
+
+/** Returns any other actor's row unchanged. */
+export function withDeveloperCapabilities(developer: Principal | undefined, row: ActorRow): ActorRow {
+  if (developer === undefined || !samePrincipal(developer, row)) return row;
+  if (row.kind !== "interactive" || row.parent !== undefined) return row;
+  const capabilities = sortedCapabilities([...row.capabilities, ...Object.values(CapabilityName)]);
+  return capabilities.length > MAX_CAPABILITIES ? row : { ...row, capabilities };
+}
+
+/** Adds the capabilities to a grant from an earlier version, once per space. */
+export async function upgradeDeveloperGrant(deps: PlaneDeps): Promise<void> {
+  const { ledger, developer } = deps;
+  if (developer === undefined) return;
+  await retryLedgerConflicts(deps, async () => {
+    if ((await ledger.read("auth", UPGRADE_DONE)).kind === "value") return;
+    const found = await readActor(ledger, developer);
+    if (found?.value.state === "active") {
+      const row = withDeveloperCapabilities(developer, found.value);
+      await ledger.cas("auth", actorKey.actor(developer), row, found.revision);
+    }
+    await ledger.create("auth", UPGRADE_DONE, { v: 1, at: deps.now() });
+  });
+}

@@ -1,0 +1,20 @@
+/** The built-in commands that an agent may call only if its grant has a certain capability (§9). */
+import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
+import type { HolderScope, Row } from "./row.ts";
+
+type Rows = (scope: HolderScope) => Row[];
+
+const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
+  // Starting and managing agents.
+  [CapabilityName.Spawn]: [],
+  // Starting and managing workflow runs.
+  [CapabilityName.Run]: [],
+  // Decisions and access that are reserved for people.
+  [CapabilityName.Approve]: [],
+};
+
+export function builtinCapabilityRows(scope: HolderScope, capabilities: readonly string[]): Row[] {
+  return Object.entries(ROWS_BY_CAPABILITY).flatMap(([capability, lists]) =>
+    capabilities.includes(capability) ? lists.flatMap((rows) => rows(scope)) : [],
+  );
+}
