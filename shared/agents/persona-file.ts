@@ -87,6 +87,12 @@ export function formatPersona({ instructions, metadata, turnTimeout, supervise, 
     supervise:
       typeof supervise === "object" ? { ...supervise, restartWindow: duration(supervise.restartWindow) } : supervise,
   };
-  const yaml = stringify(frontMatter, { aliasDuplicateObjects: false, sortMapEntries: true, lineWidth: 0 });
+  const yaml = stringify(frontMatter, {
+    aliasDuplicateObjects: false,
+    sortMapEntries: true,
+    lineWidth: 0,
+    blockQuote: false,
+    doubleQuotedAsJSON: true,
+  });
   return `---\n${yaml}---\n${instructions}\n`;
 }

@@ -18,6 +18,7 @@ export type YamlFile = {
 };
 
 const CHANNEL_FIELDS = new Set(["subscribe", "allowSubscribe", "allowPublish", "quiet", "muted"]);
+const KEY_WITH_CHILDREN = /^( *)#\S+: *\n\1 +[^\s#]/;
 const MAX_ALIASES = 200;
 const FIX_HINT = "correct the file and try again";
 
@@ -76,19 +77,22 @@ function offsetOf(document: Document, path: FieldPath): number {
 }
 
 /**
- * YAML reads an unquoted `#general` as a comment. That is an error in the value of a channel field. Elsewhere it may be
- * meant as a comment, so it gives a warning.
+ * YAML reads an unquoted `#general` as a comment. That is an error in the value of a channel field, and as a key with
+ * indented lines below it, which would join the previous key. Elsewhere it may be meant as a comment and gives a warning.
  */
 function checkComments(text: string, file: string): string[] {
   const warnings: string[] = [];
   let [line, field, previous] = [1, "", ""];
   let lineHasContent = false;
+  const lines = text.split("\n");
   for (const token of new Lexer().lex(text)) {
     const name = /^#[\w.-]{1,64}/.exec(token)?.[0];
     if (name !== undefined) {
       const problem = `YAML reads ${name} as the start of a comment`;
-      if (lineHasContent && CHANNEL_FIELDS.has(field)) {
-        throw badRequest(`${file}:${line}: ${field}: ${problem}`, `write ${name.slice(1)} or "${name}"`);
+      const fix = `write ${name.slice(1)} or "${name}"`;
+      if (lineHasContent && CHANNEL_FIELDS.has(field)) throw badRequest(`${file}:${line}: ${field}: ${problem}`, fix);
+      if (KEY_WITH_CHILDREN.test(lines.slice(line - 1, line + 1).join("\n"))) {
+        throw badRequest(`${file}:${line}: ${problem}`, fix);
       }
       warnings.push(`${file}:${line}: ${problem}; quote the text, or put a space after # if it is a comment`);
     }

@@ -1,0 +1,33 @@
+import { tmpdir } from "node:os";
+import { expect, test } from "vitest";
+import { decodeText, readTextFile } from "../../../shared/files/text.ts";
+import { refusal } from "../../support/refusal.ts";
+
+const TEXT = "café 研究 👍\r\nsecond line";
+
+test.each([
+  ["UTF-8", Buffer.from(TEXT)],
+  ["UTF-8 with a byte order mark", Buffer.from(`\uFEFF${TEXT}`)],
+  ["UTF-16LE", Buffer.from(TEXT, "utf16le")],
+  ["UTF-16LE with a byte order mark", Buffer.from(`\uFEFF${TEXT}`, "utf16le")],
+  ["UTF-16BE", Buffer.from(TEXT, "utf16le").swap16()],
+  ["UTF-16BE with a byte order mark", Buffer.from(`\uFEFF${TEXT}`, "utf16le").swap16()],
+])("decodes %s", (_, bytes) => {
+  expect(decodeText(bytes, "a.txt")).toBe(TEXT);
+});
+
+test.each([
+  ["Windows-1252", Buffer.from("one\ncafé!", "latin1"), "a.txt is not valid UTF-8 at line 2"],
+  ["UTF-32", Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), "a.txt is neither UTF-8 nor UTF-16 text"],
+])("rejects %s with the cause", (_, bytes, message) => {
+  expect(refusal(() => decodeText(bytes, "a.txt"))).toMatchObject({ message, next: "save it as UTF-8" });
+});
+
+test("names a file that is missing, a directory or endless", () => {
+  expect(refusal(() => readTextFile("missing.json"))).toMatchObject({
+    code: "not-found",
+    message: "missing.json does not exist",
+  });
+  expect(refusal(() => readTextFile(tmpdir())).message).toContain("is a directory");
+  expect(refusal(() => readTextFile("/dev/zero", 100)).message).toContain("the limit is 100 bytes");
+});
