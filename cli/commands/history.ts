@@ -22,7 +22,7 @@ export function registerHistory(program: Command): void {
 }
 
 async function history({ options, out, target: getTarget }: Invocation<HistoryOptions>, name = ""): Promise<void> {
-  const channel = channelArgument(out, name);
+  const channel = channelArgument(out, name, { existing: true });
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
   const { items, owner } = await withSession({ target, credentials, out, isLongRunning: false }, async (session) => ({

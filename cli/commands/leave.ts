@@ -22,7 +22,7 @@ export function registerLeave(program: Command): void {
 }
 
 async function leave({ options, out, target: getTarget }: Invocation<object>, name?: string): Promise<void> {
-  const channel = name === undefined ? undefined : patternArgument(out, name);
+  const channel = name === undefined ? undefined : patternArgument(out, name, { existing: true });
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
   await withSession({ target, credentials, out, isLongRunning: false }, async (session) => {

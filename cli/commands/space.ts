@@ -3,6 +3,7 @@ import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { livePlane } from "../../launcher/plane-record.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { assertSurvivesSanitizing } from "../../shared/protocol/base/channels.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { storedAuthMode } from "../../shared/trust/space-file.ts";
@@ -42,6 +43,7 @@ async function addSpace({ options, out, target: getTarget }: Invocation<AddOptio
   const auth = options.open === true ? "open" : (options.auth ?? target.auth ?? "user");
   // Without --auth, an existing space keeps its mode.
   const isNew = storedAuthMode(target.state, space) === undefined;
+  if (isNew) argument(() => assertSurvivesSanitizing(name));
   const authField = options.auth === undefined && !isNew ? {} : { auth };
   assertCompatibleMode(target, auth);
   if (livePlane(target.state) === undefined && !target.isNamed) {

@@ -2,26 +2,26 @@
  * Parses channel arguments. A leading `#` is optional, and invalid characters become `_` (§3). A rewritten name is
  * reported, because different inputs can map to the same channel.
  */
-import { channelPattern, concreteChannel } from "../../shared/protocol/base/channels.ts";
+import { type ChannelOptions, channelPattern, concreteChannel } from "../../shared/protocol/base/channels.ts";
 import { argument } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 
 /** Parses a channel name without wildcards. */
-export function channelArgument(out: Output, text: string): string {
+export function channelArgument(out: Output, text: string, options?: ChannelOptions): string {
   return warnIfRewritten(
     out,
     text,
-    argument(() => concreteChannel(text)),
+    argument(() => concreteChannel(text, options)),
   );
 }
 
 /** Parses a channel name or wildcard pattern. */
-export function patternArgument(out: Output, text: string): string {
+export function patternArgument(out: Output, text: string, options?: ChannelOptions): string {
   return warnIfRewritten(
     out,
     text,
-    argument(() => channelPattern(text)),
+    argument(() => channelPattern(text, options)),
   );
 }
 

@@ -331,7 +331,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       }
     },
     leave: async (input) => {
-      const channel = channelPattern(input);
+      const channel = channelPattern(input, { existing: true });
       const state = states.get(channel);
       if (state === undefined && !pendingLeaves.has(channel)) return false;
       if (state?.isMember === true) pendingLeaves.add(channel);

@@ -14,7 +14,7 @@ export async function historyItems(
   input: string,
   { limit, sinceMs, fromSeq }: HistoryOptions = {},
 ): Promise<InboxItem[]> {
-  const channel = concreteChannel(input);
+  const channel = concreteChannel(input, { existing: true });
   const seen = new Set<string>();
   const items: InboxItem[] = [];
   const add = ({ delivery, seq }: StoredDelivery): void => {

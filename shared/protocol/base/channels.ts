@@ -15,12 +15,25 @@ export function sanitizeToken(token: string): string {
   return token.replace(UNSAFE_CHARACTER, "_");
 }
 
+/** Throws if sanitising would leave no letter or digit, because all such names of one length would be the same name. */
+export function assertSurvivesSanitizing(token: string): void {
+  const sanitized = sanitizeToken(token);
+  if (sanitized === token || /[A-Za-z0-9]/.test(sanitized)) return;
+  throw badRequest(
+    `the name ${quote(token)} would become ${quote(sanitized)}, as would other names without ASCII letters or digits`,
+    `choose a name with ASCII letters or digits; to keep using the existing one, write ${quote(sanitized)}`,
+  );
+}
+
+/** `existing` is for reading or leaving a channel, which may be older than `assertSurvivesSanitizing`. */
+export type ChannelOptions = { readonly existing?: boolean };
+
 /**
  * Normalises user input to a concrete channel: strips a leading `#` and sanitises each segment. Rejects wildcards,
  * empty segments and names over 4096 characters.
  */
-export function concreteChannel(text: string): string {
-  const channel = channelPattern(text);
+export function concreteChannel(text: string, options: ChannelOptions = {}): string {
+  const channel = channelPattern(text, options);
   if (!isConcrete(channel)) {
     throw badRequest(
       `${quote(text)} is a pattern, but a single channel is required`,
@@ -31,7 +44,7 @@ export function concreteChannel(text: string): string {
 }
 
 /** Normalises user input to a channel or pattern, preserving wildcard segments. */
-export function channelPattern(text: string): string {
+export function channelPattern(text: string, { existing = false }: ChannelOptions = {}): string {
   const bare = text.startsWith("#") ? text.slice(1) : text;
   if (bare.length === 0) throw badRequest("the channel is empty", "name a channel, such as general");
   if (bare.length > MAX_CHANNEL_LENGTH) {
@@ -54,6 +67,7 @@ export function channelPattern(text: string): string {
         }
         return segment;
       }
+      if (!existing) assertSurvivesSanitizing(segment);
       return sanitizeToken(segment);
     })
     .join(".");

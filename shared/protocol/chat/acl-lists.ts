@@ -32,5 +32,5 @@ export function channelLists(lists: {
 }
 
 function unique(list: readonly string[]): string[] {
-  return [...new Set(list.map(channelPattern))];
+  return [...new Set(list.map((name) => channelPattern(name)))];
 }

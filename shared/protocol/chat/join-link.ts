@@ -64,7 +64,7 @@ function channelList(query: string): string[] {
     return name === "channel" || name === "channels" ? [value.join("=")] : [];
   });
   const names = lists.flatMap((list) => decode(list, "channel list").split(","));
-  return [...new Set(names.filter((name) => name !== "").map(channelPattern))];
+  return [...new Set(names.filter((name) => name !== "").map((name) => channelPattern(name)))];
 }
 
 /** Parses `token` or `user:password`. The parts are percent-decoded after splitting. */

@@ -39,7 +39,7 @@ describe("W3.02 sanitising", () => {
       fc.property(fc.array(segment, { minLength: 1, maxLength: 4 }), (segments) => {
         const typed = segments.join(".");
         fc.pre(segments.every((one) => one !== "*" && one !== ">"));
-        const wire = concreteChannel(typed);
+        const wire = concreteChannel(typed, { existing: true });
         expect(isChannel(wire)).toBe(true);
         expect(wire.split(".")).toHaveLength(segments.length);
         expect(concreteChannel(wire)).toBe(wire);
