@@ -8,6 +8,7 @@
  */
 import { styleText } from "node:util";
 import { type CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { wellFormedJson } from "../../shared/protocol/base/json.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { oneLine } from "./text.ts";
 
@@ -39,7 +40,7 @@ export function createOutput(json: boolean): Output {
     json,
     style: (name, text) => style(name, text, process.stdout),
     item: (item, ...lines) => {
-      if (json) process.stdout.write(`${JSON.stringify(item)}\n`);
+      if (json) process.stdout.write(`${wellFormedJson(item)}\n`);
       else for (const line of lines) process.stdout.write(`${line}\n`);
     },
     lines: (...lines) => {
@@ -47,21 +48,21 @@ export function createOutput(json: boolean): Output {
     },
     write: (item, text) =>
       new Promise((resolve) => {
-        process.stdout.write(`${json ? JSON.stringify(item) : text}\n`, (error) => resolve(error ?? "written"));
+        process.stdout.write(`${json ? wellFormedJson(item) : text}\n`, (error) => resolve(error ?? "written"));
       }),
     note: (...lines) => {
       if (json) return;
       for (const line of lines) process.stderr.write(`${line}\n`);
     },
     notice: (item, text) => {
-      process.stderr.write(`${json ? JSON.stringify(item) : style("yellow", text, process.stderr)}\n`);
+      process.stderr.write(`${json ? wellFormedJson(item) : style("yellow", text, process.stderr)}\n`);
     },
     error: (error) => {
       const { code, message, next = defaultNextStep(error), outcome } = error;
       if (json) {
         // The outcome tells a script whether a retry is safe. A usage error sent no request, so it has none.
         const outcomeField = error instanceof UsageError || outcome === undefined ? {} : { outcome };
-        process.stdout.write(`${JSON.stringify({ kind: "error", code, message, next, ...outcomeField })}\n`);
+        process.stdout.write(`${wellFormedJson({ kind: "error", code, message, next, ...outcomeField })}\n`);
       } else {
         const prefix = style("red", `cotal: ${code}:`, process.stderr);
         process.stderr.write(`${prefix} ${oneLine(message)}\n  next: ${oneLine(next)}\n`);

@@ -3,6 +3,7 @@
  *
  * Text that a peer controls appears only inside JSON strings, so it cannot end its line or forge a field.
  */
+import { wellFormedJson } from "../protocol/base/json.ts";
 import type { InboxItem } from "../client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../client/publish/peer-label.ts";
 import type { CotalError } from "../protocol/base/errors.ts";
@@ -15,7 +16,7 @@ const MAX_FIELD_LENGTH = 256;
 const UNSAFE = /[<\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 export function jsonLine(value: object): string {
-  return JSON.stringify(value).replace(UNSAFE, (match) => match.split("").map(escapeCodeUnit).join(""));
+  return wellFormedJson(value).replace(UNSAFE, (match) => match.split("").map(escapeCodeUnit).join(""));
 }
 
 const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;

@@ -159,7 +159,7 @@ function assertValid(record: Presence): void {
 /** Applies a change and updates the timestamps (invariant 2). */
 function applyChange(state: State, change: PresenceChange, time: number): State {
   const status = change.status ?? state.status;
-  const activity = pick(change.activity, state.activity);
+  const activity = pick(change.activity, state.activity)?.toWellFormed();
   const activityChanged = activity !== state.activity;
   const changed = status !== state.status || activityChanged;
   const activitySince = activityChanged ? (activity === undefined ? undefined : time) : state.activitySince;

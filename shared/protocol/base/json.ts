@@ -15,3 +15,11 @@ export const encodeJson = (value: unknown): Uint8Array => new TextEncoder().enco
 export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
+
+/** Like `JSON.stringify`, but writes U+FFFD for half of a surrogate pair, which jq and other strict parsers reject. */
+export function wellFormedJson(value: unknown, indent?: number): string {
+  // `JSON.stringify` escapes only unpaired surrogates. Matching `\\` too keeps it from being read as the start of one.
+  return JSON.stringify(value, undefined, indent).replace(/\\(?:\\|ud[89a-f][\da-f]{2})/g, (escape) =>
+    escape.length === 2 ? escape : "\uFFFD",
+  );
+}
