@@ -1,6 +1,5 @@
 /** Parsers for JSON and duration options. */
-import { readFileSync } from "node:fs";
-import { text } from "node:stream/consumers";
+import { readStdinText, readTextFile } from "../shared/files/text.ts";
 import { UsageError } from "./exit.ts";
 
 const FROM_FILE = "@";
@@ -12,18 +11,71 @@ const FROM_INPUT = "-";
  */
 export async function jsonArgument(option: string, value: string | undefined): Promise<unknown> {
   if (value === undefined) return undefined;
-  const json = value === FROM_INPUT ? await text(process.stdin) : readInlineOrFile(value);
+  if (value === FROM_INPUT) return parseUserJson(await readStdinText(), "standard input");
+  if (!value.startsWith(FROM_FILE)) {
+    return parseUserJson(value, option, `quote it: ${option} '{"key":"value"}', or use ${option} @FILE`);
+  }
+  const file = value.slice(FROM_FILE.length);
+  return parseUserJson(readTextFile(file), file);
+}
+
+/** Matches each string and number of valid JSON, and captures the numbers. */
+const SCALAR = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.eE+-]*)/g;
+
+/** Parses JSON that a user wrote. Rejects a number that would be changed by reading it, such as a 64-bit id. */
+export function parseUserJson(text: string, source: string, syntaxHint = "correct it and try again"): unknown {
+  let value: unknown;
   try {
-    return JSON.parse(json) as unknown;
+    value = JSON.parse(text);
   } catch {
-    throw new UsageError(`${option} is not valid JSON`, {
-      next: `quote it: ${option} '{"key":"value"}', or use ${option} @FILE, or pipe it to ${option} -`,
+    const offset = errorOffset(text);
+    throw new UsageError(`${source} is not valid JSON at ${position(text, offset)}`, {
+      next: commonMistake(text.slice(0, offset), text.slice(offset)) ?? syntaxHint,
     });
+  }
+  for (const { 1: number, index } of text.matchAll(SCALAR)) {
+    if (number === undefined || isExact(number)) continue;
+    throw new UsageError(`${source} has a number at ${position(text, index)} that is too large to send exactly`, {
+      next: "write it as a string",
+    });
+  }
+  return value;
+}
+
+function isExact(number: string): boolean {
+  const value = Number(number);
+  return Number.isFinite(value) && (/[.eE]/.test(number) || Number.isSafeInteger(value) || String(value) === number);
+}
+
+/** V8 omits the position from some syntax errors, so this searches for the longest prefix that only ends too early. */
+function errorOffset(text: string): number {
+  let [low, high] = [0, text.length];
+  while (low < high) {
+    const length = Math.ceil((low + high) / 2);
+    if (isJsonPrefix(text.slice(0, length))) low = length;
+    else high = length - 1;
+  }
+  return low;
+}
+
+function isJsonPrefix(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch (thrown) {
+    return new RegExp(`end of JSON input$|at position ${text.length}(?: \\(|$)`).test(String(thrown));
   }
 }
 
-function readInlineOrFile(value: string): string {
-  return value.startsWith(FROM_FILE) ? readFileSync(value.slice(FROM_FILE.length), "utf8") : value;
+function position(text: string, offset: number): string {
+  const lines = text.slice(0, offset).split("\n");
+  return `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}`;
+}
+
+function commonMistake(before: string, after: string): string | undefined {
+  if (before.trimEnd().endsWith(",") && /^[\]}]/.test(after)) return "remove the trailing comma";
+  if (/^\/[/*]/.test(after)) return "remove the comment";
+  return /^['‘’“”]/.test(after) ? 'use straight double quotes (")' : undefined;
 }
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };

@@ -1,7 +1,8 @@
 /** Parses a command line and runs the command. */
-import { Command, CommanderError } from "commander";
+import { type Command, CommanderError } from "commander";
 import manifest from "../package.json" with { type: "json" };
 import { COMMAND_GROUPS } from "./command-table.ts";
+import { TextCommand } from "./text-command.ts";
 import { Exit, UsageError, exitCodeForError } from "./exit.ts";
 import { createOutput } from "./output/output.ts";
 import { toDisplayError } from "./output/system-errors.ts";
@@ -40,7 +41,7 @@ export async function run(args: readonly string[]): Promise<Exit> {
 
 /** Returns the root command with the global options and no subcommands. */
 export function createProgram(json: boolean): Command {
-  return new Command("cotal")
+  return new TextCommand("cotal")
     .description("Let AI agents work as a team, with channels, direct messages, roles and presence.")
     .version(manifest.version)
     .option("--state <dir>", "state directory (COTAL_STATE; default ~/.local/state/cotal)")
@@ -104,7 +105,10 @@ function toUsageError({ code, message }: CommanderError, command: Command): Usag
   const name = fullName(command);
   if (code !== "commander.missingArgument") {
     const help = command.parent === null ? "cotal --help, or cotal COMMAND --help" : `${name} --help`;
-    return new UsageError(text, { next: `run ${help}` });
+    const takesText = code === "commander.unknownOption" && command.registeredArguments.at(-1)?.name() === "text";
+    return new UsageError(text, {
+      next: `${takesText ? "put -- before text that starts with -, or " : ""}run ${help}`,
+    });
   }
   // A shell treats an unquoted #general as a comment and drops the rest of the line.
   const hasChannel = command.registeredArguments.some((argument) => argument.name() === "channel");

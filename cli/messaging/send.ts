@@ -1,6 +1,7 @@
 /** Reads the message text and prints the result for `send`, `dm` and `ask`. */
 import { describeAudience } from "../../shared/client/publish/audience.ts";
 import type { Sent } from "../../shared/client/session/types.ts";
+import { readStdinText } from "../../shared/files/text.ts";
 import { UsageError } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
@@ -15,11 +16,7 @@ export async function textArgument(words: readonly string[]): Promise<string> {
 }
 
 async function readStdin(): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(Buffer.from(chunk as Uint8Array));
-  return Buffer.concat(chunks)
-    .toString("utf8")
-    .replace(/\r?\n$/, "");
+  return (await readStdinText()).replace(/\r?\n$/, "");
 }
 
 export function printSent(out: Output, sent: Sent, to: Readonly<Record<string, string>>, label: string): void {

@@ -7,6 +7,7 @@ const PERMISSION_HINT = "run the command as the file's owner, or choose another 
 const FAULTS: Readonly<Record<string, Fault>> = {
   EACCES: { code: ErrorCode.PermissionDenied, what: "is not accessible to this user", next: PERMISSION_HINT },
   EPERM: { code: ErrorCode.PermissionDenied, what: "is not accessible to this user", next: PERMISSION_HINT },
+  ENOENT: { code: ErrorCode.NotFound, what: "does not exist", next: "check the path" },
   EROFS: {
     code: ErrorCode.FailedPrecondition,
     what: "is on a read-only file system",

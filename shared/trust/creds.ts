@@ -4,14 +4,14 @@
  * Invariant: the file is read on every connect, so renewal needs no restart. A parsed credential exposes a signing
  * function, never the seed.
  */
-import { readFileSync } from "node:fs";
+import { readTextFile } from "../files/text.ts";
 import { CotalError, ErrorCode, badRequest } from "../protocol/base/errors.ts";
 import { type SigningKey, keyFromSeed } from "./keys.ts";
 import { type CredentialView, readUserJwt } from "./jwt.ts";
 
 const JWT_BLOCK = /-{3,}BEGIN NATS USER JWT-{3,}\s+(\S+)\s+-{3,}END NATS USER JWT-{3,}/;
 const SEED_BLOCK = /-{3,}BEGIN USER NKEY SEED-{3,}\s+(\S+)\s+-{3,}END USER NKEY SEED-{3,}/;
-const MAX_FILE_LENGTH = 64 * 1024;
+const MAX_FILE_BYTES = 64 * 1024;
 const MINT_HINT = "use the file that cotal mint wrote";
 
 export function formatCreds(jwt: string, key: SigningKey): string {
@@ -54,14 +54,14 @@ export function parseCreds(text: string): Credential {
 export function readCredsFile(path: string): Credential {
   let text: string;
   try {
-    text = readFileSync(path, "utf8");
+    text = readTextFile(path, MAX_FILE_BYTES);
   } catch (cause) {
+    if (cause instanceof CotalError && cause.code === ErrorCode.BadRequest) throw badRequest(cause.message, MINT_HINT);
     throw new CotalError(ErrorCode.NotFound, `the credential file ${path} can't be read`, {
       next: "use a file that cotal mint wrote, or --as ACTOR if you have the operator's state directory",
       cause,
     });
   }
-  if (text.length > MAX_FILE_LENGTH) throw badRequest(`${path} is too large to be a credential file`, MINT_HINT);
   try {
     return parseCreds(text);
   } catch (thrown) {

@@ -47,7 +47,7 @@ export type CliOptions = {
   readonly env?: Readonly<Record<string, string>>;
   /** Its own process group, as a terminal's foreground job has. */
   readonly group?: boolean;
-  readonly input?: string;
+  readonly input?: string | Uint8Array;
 };
 
 const running = new Set<Subprocess>();
