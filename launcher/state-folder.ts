@@ -41,6 +41,9 @@ export function planePaths(state: string) {
     log,
     /** Holds the token exchange's URL and its access secret, which changes at each start. */
     face: (space: string) => join(state, "run", `exchange-${space}.json`),
+    /** The manager's data directory, and in it the personas that `cotal team up` installs. */
+    managed: (space: string) => join(state, "spaces", space, "managed"),
+    installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),
     remembered: join(state, "plane.json"),
   } as const;
 }

@@ -12,9 +12,9 @@ export type AgentGoalOptions = {
 };
 
 export type LogOptions = {
-  /** How many existing lines to start with. Default: 200. */
-  readonly lines?: number;
-  /** Waits for new lines until the agent ends or `signal` aborts. */
+  /** How many existing entries to start with. Default: 200. */
+  readonly limit?: number;
+  /** Waits for new entries until the agent ends or `signal` aborts. */
   readonly follow?: boolean;
   readonly signal?: AbortSignal;
 };
@@ -29,12 +29,14 @@ export type Agents = {
   readonly get: (agent: AgentAddress) => Promise<shape.AgentInfo>;
   /** Cancels the current turn, pauses, resumes or restarts. `restart-fresh` also discards the conversation. */
   readonly control: (agent: AgentAddress, action: shape.ControlAction) => Promise<shape.AgentInfo>;
+  /** Makes an agent join or leave a channel that it may read. */
+  readonly membership: (agent: AgentAddress, action: "join" | "leave", channel: string) => Promise<shape.AgentInfo>;
   /** Stops an agent and retires its identity. Resolves once its name is free. Safe to repeat. */
   readonly despawn: (agent: AgentAddress, options?: Omit<shape.DespawnArgs, "agent">) => Promise<shape.AgentInfo>;
   /** Resolves when the agent has ended for good, with the cause if still known. A restart does not count. */
   readonly waitUntilDown: (agent: AgentAddress, signal?: AbortSignal) => Promise<shape.AgentEnd | undefined>;
-  /** Iterates over the lines of an agent's log. Requires the capability `approve`. */
-  readonly logs: (agent: AgentAddress, options?: LogOptions) => AsyncIterable<string>;
+  /** Iterates over the entries of an agent's log. Requires the capability `approve`. */
+  readonly logs: (agent: AgentAddress, options?: LogOptions) => AsyncIterable<shape.LogEntry>;
   /** Prompts an agent and waits for its turn to end. The turn survives a restart of the agent or its manager. */
   readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
   /** Like `turn`, but the agent must answer with the fields in `schema`. */

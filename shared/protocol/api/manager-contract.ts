@@ -22,6 +22,7 @@ export const MANAGER_CLUSTER = defineCluster({
     { name: "inspect", ...read, input: shape.InspectArgs, output: shape.AgentInfo },
     { name: "logs", ...read, input: shape.LogsArgs, output: shape.LogsAnswer },
     { name: "control", ...write, input: shape.ControlArgs, output: shape.AgentInfo },
+    { name: "membership", ...write, input: shape.MembershipArgs, output: shape.AgentInfo },
     { name: "despawn", ...write, input: shape.DespawnArgs, output: shape.AgentInfo },
     { name: "personas", ...read, input: shape.PersonasArgs, output: shape.PersonasAnswer },
     { name: "persona-set", ...write, input: shape.PersonaSetArgs, output: shape.PersonaSetAnswer },

@@ -10,6 +10,7 @@ const count = z.number().int().min(0);
 const uid = z.string().regex(LIFECYCLE_UID);
 const token = z.string().regex(PRINCIPAL_TOKEN, "must be 1 to 64 letters, digits or underscores");
 const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
+const channel = z.string().min(1).max(MAX_CHANNEL_LENGTH);
 const line = z.string().min(1).max(256);
 
 /** Identifies an agent. `owner` defaults to the caller's. With `uid`, a later agent of the same name does not match. */
@@ -24,15 +25,17 @@ export const SpawnArgs = z.strictObject({
   model: line.optional(),
   variant: line.optional(),
   /** More channels to join, with permission to read and post. */
-  join: z.array(z.string().min(1).max(MAX_CHANNEL_LENGTH)).max(32).optional(),
+  join: z.array(channel).max(32).optional(),
+  /** Like `join`, but only grants the permissions. */
+  allow: z.array(channel).max(32).optional(),
   /** Runs the agent in a Git worktree of the workspace, on a branch with this name. */
   worktree: id.optional(),
   /** Limits on `turn` and `ask`: their number, and the time since the spawn. */
   permits: z.strictObject({ turns: count.optional(), wallClockMs: count.optional() }).optional(),
   /** The agent is retired after more than `maxRestarts` crashes within the window. */
   supervise: z.strictObject({ maxRestarts: count.max(100).optional(), restartWindowMs: count.optional() }).optional(),
-  /** The workflow run that the agent belongs to. */
-  run: id.optional(),
+  /** The workflow run that the agent belongs to. Only the workflow host may set it. */
+  run: z.strictObject({ id, owner: token }).optional(),
   /** A label that listings return unchanged. `cotal team` uses it to find its agents. */
   team: line.optional(),
   /** The manager instance to run on. The default is the one with the most free capacity. */
@@ -119,15 +122,20 @@ export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", 
 export type ControlAction = z.infer<typeof ControlAction>;
 export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
 
-/** Reads on from `cursor`, or without one, the last `lines` lines. */
+export const MembershipArgs = z.strictObject({ agent: AgentRef, action: z.enum(["join", "leave"]), channel });
+
+/** Reads the entries that follow the sequence `after`, or without it the last ones. */
 export const LogsArgs = z.strictObject({
   agent: AgentRef,
-  cursor: z.string().max(64).optional(),
-  lines: count.max(10_000).optional(),
+  after: count.optional(),
+  limit: count.min(1).max(10_000),
 });
 export type LogsArgs = z.infer<typeof LogsArgs>;
-/** `ended` means that there will be no more lines. */
-export const LogsAnswer = z.object({ lines: z.array(z.string()), cursor: z.string(), ended: z.boolean() });
+/** `kind` is `prompt`, `text`, `tool`, `permission`, `turn`, `output` or `runner`. */
+export const LogEntry = z.object({ seq: count, at: count, kind: z.string(), text: z.string() });
+export type LogEntry = z.infer<typeof LogEntry>;
+/** `truncated` means that further entries did not fit in the reply, and `ended` that the agent will write no more. */
+export const LogsAnswer = z.object({ entries: z.array(LogEntry), truncated: z.boolean(), ended: z.boolean() });
 export type LogsAnswer = z.infer<typeof LogsAnswer>;
 
 export const TurnArgs = z.strictObject({

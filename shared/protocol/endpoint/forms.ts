@@ -100,6 +100,8 @@ const TOKENS = {
   sessionId: id,
   /** Identifies a checkpoint, where a long-running command waits to be resumed. */
   token: id,
+  /** A managed agent's owner and name, joined by `-`. */
+  nameToken: text(/^[A-Za-z0-9_-]{1,128}$/, "1 to 128 letters, digits, _ or -"),
   pool: word,
   cluster: id,
   event: id,

@@ -12,7 +12,7 @@ import { badRequest } from "../base/errors.ts";
 import { type TokenName, type Values, form } from "../endpoint/forms.ts";
 
 /** The trusted component that writes a key. Clients never write records directly. */
-export type RecordWriter = "provisioner" | "record-writer" | "ledger";
+export type RecordWriter = "provisioner" | "record-writer" | "ledger" | "manager";
 /** Who may read a kind: all clients, through a mediated read, or only daemons. */
 export type RecordReader = "member" | "daemon";
 
@@ -47,6 +47,17 @@ export const RECORD_KINDS = Object.freeze({
   govern: { tokens: ["endpoint"], ...permanent, writer: "provisioner", reader: "daemon" },
   /** One immutable policy on which work an endpoint accepts, keyed by the digest of its value. */
   policy: { tokens: ["endpoint", "digest"], ...permanent, writer: "provisioner", reader: "daemon" },
+  /** Which managed agent has a name, and which manager runs it. */
+  epname: { tokens: ["endpoint", "nameToken"], ...permanent, writer: "manager", reader: "daemon" },
+  /** Which manager launches the agent for a spawn goal. */
+  goaleff: {
+    tokens: ["endpoint", "owner", "actor", "uid", "goalId", "sourceSeq"],
+    ...permanent,
+    writer: "manager",
+    reader: "daemon",
+  },
+  /** The personas that an owner has defined through the manager's API. */
+  personas: { tokens: ["owner"], ...permanent, writer: "manager", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */
