@@ -13,18 +13,26 @@ import { provisionerHandlers } from "./commands/handlers.ts";
 import type { SpaceContext } from "./context.ts";
 import { type RecordWriterHooks, startRecordWriter } from "./record-writer.ts";
 import { registerInstance, writeStatus } from "./service-records.ts";
+import { MAX_CHECKPOINT_BYTES } from "../../shared/protocol/api/checkpoint-shapes.ts";
+import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
+import { startStateWriter } from "./checkpoints/service.ts";
+import type { TimerHooks } from "./checkpoints/telemetry.ts";
 
 const isOperatorCommand = (command: string): boolean => PROVISIONER_ADMIN_COMMANDS.some((name) => name === command);
+const isStateCommand = (command: string): boolean => Object.values<string>(StateCommand).includes(command);
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
-export const provisionerLane = (command: string): string =>
-  isOperatorCommand(command) ? "desk" : command === ProvisionerCommand.DaemonEnter ? "daemons" : "members";
+export function provisionerLane(command: string): string {
+  if (isOperatorCommand(command)) return "desk";
+  if (isStateCommand(command)) return command;
+  return command === ProvisionerCommand.DaemonEnter ? "daemons" : "members";
+}
 
 export async function serveProvisioner(
   scope: SpaceScope,
-  instance: ServiceInstance & { readonly operatorFront: Connection },
+  instance: ServiceInstance & { readonly operatorFront: Connection; readonly stateStore: Connection },
   context: SpaceContext,
-  hooks: RecordWriterHooks,
+  hooks: RecordWriterHooks & { readonly timers?: TimerHooks },
 ): Promise<void> {
   const { instanceId, epoch } = instance.incarnation;
   const record = { endpoint: EndpointName.Provisioner, instanceId, owner: instance.me.principal.owner };
@@ -35,7 +43,11 @@ export async function serveProvisioner(
   await recordWriter.begun;
   const served = await serveBuiltin(scope, instance, {
     endpoint: record.endpoint,
-    handlers: provisionerHandlers(context, instanceId),
+    handlers: {
+      ...provisionerHandlers(context, instanceId),
+      ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
+    },
+    maxRequestBytes: (command) => (isStateCommand(command) ? MAX_CHECKPOINT_BYTES : Infinity),
     connectionFor: (command) => (isOperatorCommand(command) ? instance.operatorFront : instance.front).nc,
     lane: provisionerLane,
     registrationRevision: () => revision,

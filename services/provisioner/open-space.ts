@@ -29,9 +29,11 @@ import type { RecordWriterHooks } from "./record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, setUpSettings, setUpStreams } from "./setup.ts";
+import type { TimerHooks } from "./checkpoints/telemetry.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   readonly onRewind: RepairDeps["onRewind"];
+  readonly timers?: TimerHooks;
   readonly replicas: 1 | 3;
   /** Lifetime of a custom endpoint's credential. */
   readonly serveSeconds: number;
@@ -86,7 +88,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     },
     daemon: (name) => daemonPrincipal(keys.ownerSecret, space, name),
   };
-  const instance = { me, incarnation, front, operatorFront };
+  const stateStore = await connect("state", await credential("state-writer", identity.store, {}));
+  const instance = { me, incarnation, front, operatorFront, stateStore };
   await serveProvisioner(scope, instance, context, options);
   return { summary: { ...summarise(instance), created } };
 }
@@ -109,7 +112,12 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     serving: undefined,
     daemon: (name) => principal(OPEN_OWNER, name),
   };
-  await serveProvisioner(scope, { ...instance, operatorFront: instance.front }, context, options);
+  await serveProvisioner(
+    scope,
+    { ...instance, operatorFront: instance.front, stateStore: instance.front },
+    context,
+    options,
+  );
   return { summary: { ...summarise(instance), created } };
 }
 

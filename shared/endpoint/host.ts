@@ -29,6 +29,7 @@ import type { HandlerTable, ServedEvent } from "../serve/serve.ts";
 import { newKey } from "../trust/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import { trustedView } from "./trusted-view.ts";
+import { type Checkpoints, createCheckpoints } from "../client/checkpoints/checkpoints.ts";
 
 export type HostedEndpoint = {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
@@ -56,6 +57,8 @@ export type Host = {
   readonly session: Session;
   readonly instanceId: string;
   readonly epoch: number;
+  /** The endpoint's durable timers and approval requests. */
+  readonly checkpoints: Checkpoints;
   /** Resolves when the host stops: with the error that stopped it, or `undefined` after `drain`. */
   readonly closed: Promise<CotalError | undefined>;
   /** Stops accepting requests, finishes running ones, reports the instance as stopped and disconnects. */
@@ -106,6 +109,7 @@ async function registerAndServe(
   };
   const registered = await retryRegistration(() => register(registration, REGISTER_MS), hosted, options.signal);
   const { instanceId, epoch, registrationRevision } = registered;
+  const checkpoints = createCheckpoints({ call: session.call, endpoint, instanceId, epoch });
   const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
   const open = (): Promise<Incarnation> => {
@@ -151,6 +155,7 @@ async function registerAndServe(
     (shutdown ??= (async () => {
       stopping.abort();
       await current.end(reportStopped ? status("stopped") : undefined).catch(() => undefined);
+      checkpoints.close();
       await session.close();
       finish(cause);
     })());
@@ -190,6 +195,7 @@ async function registerAndServe(
     session,
     instanceId,
     epoch,
+    checkpoints,
     closed,
     drain: () => stop(undefined, true),
   };

@@ -4,6 +4,8 @@
  */
 export { type ClusterDeclaration, defineCluster } from "../protocol/contract/declare.ts";
 export { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
+export { type CheckpointRequest, type Checkpoints, checkpointToken } from "../client/checkpoints/checkpoints.ts";
+export type { ApprovalRequest, Checkpoint } from "../protocol/api/checkpoint-shapes.ts";
 export { AuthzMode } from "../protocol/endpoint/modes.ts";
 export { type CallContext, type Guard, type HandlerTable, type Handlers, handlersOf } from "../serve/handlers.ts";
 export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";

@@ -1,6 +1,7 @@
 /** The built-in commands that an agent may call only if its grant has a certain capability (§9). */
 import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
 import type { HolderScope, Row } from "./row.ts";
+import { approvalRows } from "./state-profile.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
@@ -10,7 +11,7 @@ const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   // Starting and managing workflow runs.
   [CapabilityName.Run]: [],
   // Decisions and access that are reserved for people.
-  [CapabilityName.Approve]: [],
+  [CapabilityName.Approve]: [approvalRows],
 };
 
 export function builtinCapabilityRows(scope: HolderScope, capabilities: readonly string[]): Row[] {

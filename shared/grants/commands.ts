@@ -5,6 +5,7 @@
  */
 
 import { Scope } from "../protocol/endpoint/views.ts";
+import { StateCommand } from "../protocol/api/state-contract.ts";
 
 export const ProvisionerCommand = {
   Space: "space",
@@ -169,12 +170,14 @@ export const OPERATOR_COMMANDS: readonly ProvisionerCommand[] = [
 ];
 
 /**
- * Granted by the `serve` capability: register or renew an instance (`register` does both), and look up a caller's
- * capabilities for the endpoint being served.
+ * Granted by the `serve` capability: register or renew an instance (`register` does both), look up a caller's
+ * capabilities for the endpoint being served, and store that endpoint's checkpoints and records.
  */
-export const SERVE_COMMANDS: readonly ProvisionerCommand[] = [
+export const SERVE_COMMANDS: readonly string[] = [
   ProvisionerCommand.Register,
   ProvisionerCommand.CallerView,
+  StateCommand.Checkpoint,
+  StateCommand.Record,
 ];
 
 /**

@@ -41,6 +41,7 @@ import {
 } from "./commands.ts";
 import type { HolderScope } from "./client-profiles.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
+import { StateCommand } from "../protocol/api/state-contract.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
@@ -123,7 +124,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
   const streams = [...Object.values(names).filter((name) => typeof name === "string"), ...allBuckets(scope.space)];
   return [
     inbox(front, scope),
-    ...serveRows(scope, EndpointName.Provisioner, [...GENERAL_COMMANDS, DESCRIBE]),
+    ...serveRows(scope, EndpointName.Provisioner, [...GENERAL_COMMANDS, ...Object.values(StateCommand), DESCRIBE]),
     pub(front, sys.ownConnections, "§13.1 check whether an instance's predecessor is connected"),
     sub(front, endpointSubjects(scope.space).replyGrant(scope.holder), "§13.2 reply rail"),
     ...evictionRows(scope),

@@ -56,6 +56,7 @@ import {
 } from "./daemon-profiles.ts";
 
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
+import { stateWriterRows } from "./state-profile.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -219,6 +220,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
     rows: historyPurgerRows,
+  }),
+  "state-writer": built<HolderScope>({
+    summary: "the provisioner's connection for checkpoints, timers and endpoints' own records",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: stateWriterRows,
   }),
   "store-upgrader": built<HolderScope>({
     summary: "upgrades an earlier version's ledger stream at startup",

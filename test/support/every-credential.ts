@@ -108,6 +108,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "history-purger":
     case "registrar":
     case "daemon-entrant":
+    case "state-writer":
     case "store-upgrader":
     case "membership-rw":
     case "backup-reader":

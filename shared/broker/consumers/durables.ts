@@ -12,6 +12,7 @@ import { dlvDurable, dmDurable, recordWriterDurable, roleDurable, spaceNames } f
 import type { Principal } from "../../protocol/base/principals.ts";
 import { spaceSubjects } from "../../protocol/base/subjects.ts";
 import { statusReportFilter } from "../../protocol/endpoint/status-rail.ts";
+import { timerDurables } from "../../protocol/records/checkpoint-rows.ts";
 
 export type ConsumerConfig = {
   readonly durable_name: string;
@@ -77,6 +78,19 @@ export function dlvConsumer(space: string, p: Principal, uid: string, startSeq?:
 /** A role's request queue, shared by all of its holders (§8). */
 export function roleConsumer(space: string, role: string): ConsumerSpec {
   return durable(spaceNames(space).task, roleDurable(role), spaceSubjects(space).svcTo(role), ALL, ROLE_WAITING);
+}
+
+/** Requests to schedule a timer, and fired timers. Their order does not matter. */
+export function timerConsumers(space: string): { readonly requests: ConsumerSpec; readonly fires: ConsumerSpec } {
+  const { eptRequest, ept } = spaceNames(space);
+  const { eptSchedule, eptFire } = spaceSubjects(space);
+  const { requests, fires } = timerDurables(space);
+  const consumer = (stream: string, name: string, filter: string): ConsumerSpec => {
+    const { config } = durable(stream, name, filter, ALL, MEMBER_WAITING);
+    const ackWait = RECORD_WRITER_ACK_SECONDS * SECOND_NS;
+    return { stream, name, config: { ...config, ack_wait: ackWait, max_batch: RECORD_WRITER_BATCH } };
+  };
+  return { requests: consumer(eptRequest, requests, eptSchedule), fires: consumer(ept, fires, eptFire) };
 }
 
 const RECORD_WRITER_BATCH = 64;

@@ -10,9 +10,10 @@ import { EndpointName } from "../../protocol/endpoint/names.ts";
 import { PROVISIONER_CLUSTER } from "../../protocol/api/provisioner-contract.ts";
 import { READS_CLUSTER } from "../../protocol/api/reads-contract.ts";
 import type { Digests } from "./request.ts";
+import { STATE_CLUSTER } from "../../protocol/api/state-contract.ts";
 
 const CLUSTERS: ReadonlyMap<string, readonly ClusterDeclaration[]> = new Map<string, readonly ClusterDeclaration[]>([
-  [EndpointName.Provisioner, [PROVISIONER_CLUSTER]],
+  [EndpointName.Provisioner, [PROVISIONER_CLUSTER, STATE_CLUSTER]],
   [EndpointName.Auth, [AUTH_CLUSTER]],
   [EndpointName.Delivery, [DELIVERY_CLUSTER, READS_CLUSTER]],
 ]);

@@ -10,9 +10,10 @@ import { DELIVERY_CLUSTER } from "./delivery-contract.ts";
 import { EndpointName } from "../endpoint/names.ts";
 import { PROVISIONER_CLUSTER } from "./provisioner-contract.ts";
 import { READS_CLUSTER } from "./reads-contract.ts";
+import { STATE_CLUSTER } from "./state-contract.ts";
 
 const CLUSTERS = {
-  [EndpointName.Provisioner]: [PROVISIONER_CLUSTER],
+  [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER],
   [EndpointName.Auth]: [AUTH_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

@@ -28,6 +28,7 @@ export const Header = {
   LastSequence: "Nats-Last-Sequence",
   Schedule: "Nats-Schedule",
   ScheduleTarget: "Nats-Schedule-Target",
+  ScheduleTtl: "Nats-Schedule-TTL",
   Scheduler: "Nats-Scheduler",
   /** The server's curve key on an encrypted authorization request. */
   ServerXkey: "Nats-Server-Xkey",

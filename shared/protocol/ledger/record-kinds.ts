@@ -6,13 +6,13 @@
  * 1. The first token and the length of a key identify exactly one kind.
  * 2. A split kind has `.spec` and `.status` keys, each with its own writer and revision. Other kinds have one key.
  *
- * Goal, checkpoint, lease, handle, run and custom (reverse-DNS) kinds are not implemented yet.
+ * The kinds that endpoints declare are in `../records/endpoint-records.ts`.
  */
 import { badRequest } from "../base/errors.ts";
 import { type TokenName, type Values, form } from "../endpoint/forms.ts";
 
 /** The trusted component that writes a key. Clients never write records directly. */
-export type RecordWriter = "provisioner" | "record-writer" | "ledger" | "manager";
+export type RecordWriter = "provisioner" | "record-writer" | "state-writer" | "ledger" | "manager";
 /** Who may read a kind: all clients, through a mediated read, or only daemons. */
 export type RecordReader = "member" | "daemon";
 
@@ -58,6 +58,10 @@ export const RECORD_KINDS = Object.freeze({
   },
   /** The personas that an owner has defined through the manager's API. */
   personas: { tokens: ["owner"], ...permanent, writer: "manager", reader: "daemon" },
+  /** A checkpoint's terms (`spec`), and its deadline and outcome (`status`). */
+  cp: { tokens: ["endpoint", "token"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
+  /** An answer offered to a checkpoint. */
+  answer: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */

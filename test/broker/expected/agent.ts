@@ -45,7 +45,7 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
         ...calls(who, "space"),
         ...callsOf("delivery", who, ...MEMBER_READS),
-        ...calls(who, "register", "caller-view"),
+        ...calls(who, "register", "caller-view", "checkpoint", "record"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),
         ...callsOf("delivery", who, "durable-join", "durable-leave", "durable-list", "proof", "recipients"),
         ...callsOf("com_example_echo", who, "say"),

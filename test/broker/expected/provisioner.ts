@@ -18,7 +18,7 @@ import {
   sub,
 } from "./kit.ts";
 
-const COMMANDS = ["space", "register", "caller-view", "daemon-enter", "describe"];
+const COMMANDS = ["space", "register", "caller-view", "daemon-enter", "checkpoint", "approvals", "record", "describe"];
 const DESK = [
   "mint",
   "deprovision",

@@ -27,6 +27,7 @@ import { probe } from "../expected/probe.ts";
 import { provisioner, provisionerDesk } from "../expected/provisioner.ts";
 import { SERVED, service } from "../expected/service.ts";
 import { backupReader, spaceRestorer } from "../expected/keepers.ts";
+import { stateWriter } from "../expected/state-writer.ts";
 import { storeUpgrader } from "../expected/store-upgrader.ts";
 import { systemAdministrator } from "../expected/system-administrator.ts";
 import {
@@ -294,6 +295,12 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
     const credential = await daemonCredential(space, "history-purger", "store", scope);
     await expectHeld(credential, only(historyPurger(who(credential, "lab"))));
+  });
+
+  test("W9.14 PF.01 PD.10 state-writer", async () => {
+    const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
+    const credential = await daemonCredential(space, "state-writer", "store", scope);
+    await expectHeld(credential, only(stateWriter(who(credential, "lab"))));
   });
 
   test("W9.14 PF.01 store-upgrader", async () => {

@@ -485,7 +485,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.all.com_example_echo.say.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.self.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.owner.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.<me>.*",
-        ...["register", "caller-view"].map(call),
+        ...["register", "caller-view", "checkpoint", "record"].map(call),
         ...[
           "durable-join",
           "durable-leave",
@@ -532,6 +532,8 @@ describe("the daemons' profiles", () => {
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",
       "membership-rw pub $JS.API.STREAM.MSG.DELETE.KV_cotal_membership_main",
+      "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
+      "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
     ]);
     const { holder, inboxNonce } = EXAMPLE_HOLDERS["history-purger"];
     expect(rowsOf("history-purger").map(({ account, op, subject }) => `${account} ${op} ${subject}`)).toEqual([

@@ -205,6 +205,8 @@ describe("the kinds of records", () => {
       "epname endpoint.nameToken manager daemon false",
       "goaleff endpoint.owner.actor.uid.goalId.sourceSeq manager daemon false",
       "personas owner manager daemon false",
+      "cp endpoint.token state-writer/state-writer daemon false",
+      "answer endpoint.token.id state-writer daemon false",
       "lifecycle owner.actor ledger daemon false",
       "uid uid ledger daemon false",
       "frontier uid ledger daemon false",

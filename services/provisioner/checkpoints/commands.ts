@@ -1,0 +1,151 @@
+/** Handlers of `checkpoint`, for the endpoint that owns a checkpoint, and of `approvals`, for people who answer it. */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { leaderRead } from "../../../shared/broker/storage/leader.ts";
+import { entriesAfter, waitForEntry } from "../../../shared/broker/storage/long-poll.ts";
+import type {
+  ApprovalsAnswer,
+  ApprovalsArgs,
+  Checkpoint,
+  CheckpointAnswer,
+  CheckpointArgs,
+  CheckpointHolder,
+  Settlements,
+} from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { encodeJson } from "../../../shared/protocol/base/json.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { CheckpointSpec, settlementFilter } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { assertStorable } from "../../../shared/protocol/records/storable.ts";
+import type { SpaceContext } from "../context.ts";
+import { assertCurrentInstance } from "../serving/current-instance.ts";
+import { type ResumeContext, approvalFilter, compileAnswerSchema, resumeCheckpoint } from "./resume.ts";
+import {
+  type StoredCheckpoint,
+  createCheckpoint,
+  extendCheckpoint,
+  findCheckpoint,
+  loadCheckpoint,
+  presentCheckpoint,
+  readSpec,
+  settle,
+} from "./store.ts";
+import { arm, disarm } from "./timers.ts";
+import type { WaitingList } from "./waiting.ts";
+
+export type CheckpointContext = ResumeContext &
+  Pick<SpaceContext, "daemon"> & { readonly waiting: WaitingList; readonly stopping: AbortSignal };
+
+type Args<Op> = Extract<CheckpointArgs, { op: Op }>;
+
+/** Per endpoint. It bounds the provisioner's memory. */
+const MAX_WAITING = 100_000;
+const POLL_TOKENS = 256;
+/** A page ends with the approval that exceeds this size. */
+const PAGE_BYTES = 128 * 1024;
+const READ_CONCURRENCY = 16;
+
+export async function checkpointCommand(
+  context: CheckpointContext,
+  caller: Caller,
+  args: CheckpointArgs,
+): Promise<CheckpointAnswer> {
+  await assertCurrentInstance(context, caller, args);
+  assertStorable(args);
+  if (args.op === "poll") return { settled: await poll(context, args) };
+  const stored = await apply(context, args);
+  if (stored === undefined) return {};
+  if (args.op === "create" || args.op === "extend") await arm(context, stored);
+  return { checkpoint: await presentCheckpoint(context, stored) };
+}
+
+function apply(
+  context: CheckpointContext,
+  args: Exclude<CheckpointArgs, { op: "poll" }>,
+): Promise<StoredCheckpoint | undefined> {
+  switch (args.op) {
+    case "create":
+      return create(context, args);
+    case "get":
+      return findCheckpoint(context, args);
+    case "extend":
+      return extendCheckpoint(context, args, args.deadline);
+    case "cancel":
+      return cancel(context, args);
+    case "resume":
+      return resumeCheckpoint(context, args, args.by, args);
+  }
+}
+
+async function create(context: CheckpointContext, args: Args<"create">): Promise<StoredCheckpoint> {
+  if (args.schema !== undefined) compileAnswerSchema(args.schema);
+  if (context.waiting.count(args.endpoint) >= MAX_WAITING && (await findCheckpoint(context, args)) === undefined) {
+    throw notExecuted(
+      ErrorCode.ResourceExhausted,
+      `the endpoint ${args.endpoint} already has ${MAX_WAITING} waiting checkpoints`,
+      "cancel those that are no longer needed",
+    );
+  }
+  return createCheckpoint(context, CheckpointSpec.parse({ ...args, v: 1, createdAt: context.now() }));
+}
+
+async function cancel(context: CheckpointContext, args: Args<"cancel">): Promise<StoredCheckpoint> {
+  const cancelled = await settle(context, await loadCheckpoint(context, args), { outcome: "cancelled" });
+  if (cancelled === undefined) return loadCheckpoint(context, args);
+  await disarm(context, cancelled);
+  return cancelled;
+}
+
+async function poll(
+  { store, names, space, stopping }: CheckpointContext,
+  { endpoint, cursor }: Args<"poll">,
+): Promise<Settlements> {
+  const filter = settlementFilter(space, endpoint);
+  if (cursor === undefined) {
+    return { tokens: [], cursor: (await leaderRead(store, names.epf, { last_by_subj: filter }))?.seq ?? 0 };
+  }
+  const position = { stream: names.epf, filter, after: cursor };
+  await waitForEntry(store, position, stopping);
+  const settled: Settlements = { tokens: [], cursor };
+  for await (const { subject, seq } of entriesAfter(store, position)) {
+    settled.tokens.push(subject.slice(subject.lastIndexOf(".") + 1));
+    settled.cursor = seq;
+    if (settled.tokens.length === POLL_TOKENS) break;
+  }
+  return settled;
+}
+
+export async function approvalsCommand(
+  context: CheckpointContext,
+  caller: Caller,
+  args: ApprovalsArgs,
+): Promise<ApprovalsAnswer> {
+  const by = { id: dotForm(caller.principal), lifecycleUid: caller.uid };
+  if (args.op === "list") return listApprovals(context, by, args.cursor ?? 0);
+  assertStorable(args);
+  return { checkpoints: [await presentCheckpoint(context, await resumeCheckpoint(context, args, by, args))] };
+}
+
+async function listApprovals(
+  context: CheckpointContext,
+  by: CheckpointHolder,
+  cursor: number,
+): Promise<ApprovalsAnswer> {
+  const [mayAnswer, entries] = await Promise.all([approvalFilter(context, by), context.waiting.refresh()]);
+  const unread = entries.filter(({ approvers }) => approvers === undefined);
+  await mapConcurrent(unread, READ_CONCURRENCY, async (entry) => {
+    const { approval } = (await readSpec(context, entry)).value;
+    entry.approvers = approval === undefined ? null : { owner: approval.owner, approver: approval.approver };
+  });
+  const checkpoints: Checkpoint[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    if (entry.revision <= cursor || !entry.approvers || !mayAnswer(entry.approvers)) continue;
+    const stored = await findCheckpoint(context, entry);
+    if (stored?.status.state !== "waiting" || stored.status.deadline <= context.now()) continue;
+    checkpoints.push(await presentCheckpoint(context, stored));
+    bytes += encodeJson(stored).length;
+    if (bytes > PAGE_BYTES) return { checkpoints, cursor: entry.revision };
+  }
+  return { checkpoints };
+}

@@ -1,0 +1,102 @@
+/** Decides who may answer a checkpoint, validates the answer and records it. */
+import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import {
+  type ApprovalRequest,
+  type CheckpointHolder,
+  type CheckpointRef,
+  CheckpointResponse,
+} from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
+import type { CompiledSchema } from "../../../shared/protocol/contract/compile.ts";
+import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+import { Scope } from "../../../shared/protocol/endpoint/views.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { type AnswerRow, derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import type { SpaceContext } from "../context.ts";
+import {
+  type CheckpointStore,
+  type StoredCheckpoint,
+  assertWaiting,
+  loadCheckpoint,
+  noLongerWaiting,
+  settle,
+  writeRow,
+} from "./store.ts";
+import { disarm } from "./timers.ts";
+import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
+
+export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
+export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;
+
+const validators = createValidators();
+
+/** Throws `contract-invalid` for a schema that is malformed or too expensive. */
+export const compileAnswerSchema = (schema: unknown): CompiledSchema => validators.of(schemaClosure(schema));
+
+/** Returns a test for the approvals that a lifecycle may see and answer, according to its current capabilities. */
+export async function approvalFilter(
+  { store, names, settings }: ResumeContext,
+  { id, lifecycleUid }: CheckpointHolder,
+): Promise<(approval: Approvers) => boolean> {
+  if (settings.auth === "open") return () => true;
+  const principal = parseDotForm(id);
+  if (principal === undefined) return () => false;
+  const row = await readTyped(store, names.bucket.acl, ledgerKey.acl(principal, lifecycleUid), AclRow);
+  const capabilities = row?.value.capabilities ?? [];
+  if (!capabilities.includes(CapabilityName.Approve)) return () => false;
+  if (capabilities.includes(Scope.Admin)) return () => true;
+  return ({ owner, approver }) => owner === principal.owner || approver === principal.owner || approver === id;
+}
+
+/** Throws `conflict` if the checkpoint was answered or cancelled, and `expired` after its deadline. */
+export async function resumeCheckpoint(
+  context: ResumeContext,
+  ref: CheckpointRef,
+  by: CheckpointHolder,
+  response: CheckpointResponse,
+): Promise<StoredCheckpoint> {
+  const stored = await loadCheckpoint(context, ref);
+  await assertMayAnswer(context, stored, by);
+  assertWaiting(context, stored);
+  if (response.deny !== true) assertMatches(stored.spec.schema, response.value);
+  const answer = { ...CheckpointResponse.parse(response), token: ref.token, by: by.id };
+  const answerId = derivedId({ value: null, artifact: null, ...answer });
+  // The id is derived from the content, so an existing row already holds this answer.
+  const row: AnswerRow = { v: 1, ...answer, answerId, at: context.now() };
+  await writeRow(context, recordKey("answer", { ...ref, id: answerId }), row);
+  const settled = await settle(context, stored, { outcome: "resumed", answerId });
+  if (settled === undefined) throw noLongerWaiting(await loadCheckpoint(context, ref));
+  await disarm(context, settled);
+  return settled;
+}
+
+async function assertMayAnswer(
+  context: ResumeContext,
+  { spec }: StoredCheckpoint,
+  by: CheckpointHolder,
+): Promise<void> {
+  const { holder, approval } = spec;
+  // An open space has no lifecycles: each connection makes up its own UID.
+  if (holder?.id === by.id && (holder.lifecycleUid === by.lifecycleUid || context.settings.auth === "open")) return;
+  if (approval !== undefined && (await approvalFilter(context, by))(approval)) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "you may not answer this checkpoint",
+    approval === undefined
+      ? "use the actor that it is waiting for"
+      : "ask its owner or named approver, who needs the approve capability",
+  );
+}
+
+function assertMatches(schema: unknown, value: unknown): void {
+  const problems = schema === undefined ? [] : compileAnswerSchema(schema).check(value);
+  if (problems.length === 0) return;
+  const list = problems.map(({ path, message }) => `${path || "the value"} ${message}`).join("; ");
+  throw badRequest(
+    `the answer does not match the checkpoint's schema: ${list}`,
+    "answer again with a value that matches",
+  );
+}

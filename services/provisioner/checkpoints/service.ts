@@ -1,0 +1,82 @@
+/** Starts the timer writer and the reconciler for one space, and returns the handlers of the checkpoint commands. */
+import { setMaxListeners } from "node:events";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { pollInterval } from "../../../shared/async/timings.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/broker/consumers/drain.ts";
+import { type ConsumerSpec, timerConsumers } from "../../../shared/broker/consumers/durables.ts";
+import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { STATE_CLUSTER } from "../../../shared/protocol/api/state-contract.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/serve.ts";
+import type { SpaceScope } from "../../../shared/service/scope.ts";
+import { recordCommand } from "../commands/record.ts";
+import type { SpaceContext } from "../context.ts";
+import { type CheckpointContext, approvalsCommand, checkpointCommand } from "./commands.ts";
+import { reconcile } from "./reconciler.ts";
+import { NO_TIMER_HOOKS, type TimerHooks } from "./telemetry.ts";
+import { type TimerResult, handleFire, handleScheduleRequest } from "./timers.ts";
+import { createWaitingList } from "./waiting.ts";
+
+const RECONCILE_MS = pollInterval(5000);
+
+/** `store` is a connection with the `state-writer` profile. */
+export function startStateWriter(
+  scope: SpaceScope,
+  space: SpaceContext,
+  store: NatsConnection,
+  hooks: TimerHooks = NO_TIMER_HOOKS,
+): HandlerTable {
+  const stopping = new AbortController();
+  // Each long poll adds a listener.
+  setMaxListeners(0, stopping.signal);
+  scope.onStop(() => stopping.abort());
+  const base = { ...space, store, writer: createWriter({ nc: store }) };
+  const context = { ...base, waiting: createWaitingList(base), stopping: stopping.signal };
+
+  const consume = (spec: ConsumerSpec, run: (message: PulledMessage) => Promise<TimerResult>): void => {
+    const handle = (message: PulledMessage): Promise<HandlerVerdict> => verdictOf(run(message), hooks);
+    scope.onStop(drain({ nc: store, spec, handle, onFault: hooks.onFault }).stop);
+  };
+  const { requests, fires } = timerConsumers(space.space);
+  consume(fires, (message) => handleFire(context, message));
+  consume(requests, async (message) => {
+    const result = await handleScheduleRequest(context, message);
+    // The stream has no age limit by default.
+    await deleteMessage(store, requests.stream, message.seq);
+    return result;
+  });
+  void reconcileUntilStopped(context, hooks);
+  void invalidateOnReconnect(context);
+
+  return handlersOf(STATE_CLUSTER, {
+    checkpoint: (args, { caller }) => checkpointCommand(context, caller, args),
+    approvals: (args, { caller }) => approvalsCommand(context, caller, args),
+    record: (args, { caller }) => recordCommand(context, caller, args),
+  });
+}
+
+async function verdictOf(handling: Promise<TimerResult>, hooks: TimerHooks): Promise<HandlerVerdict> {
+  try {
+    const result = await handling;
+    hooks.onTimer(result);
+    return result === "early" ? "later" : "done";
+  } catch (thrown) {
+    hooks.onFault(thrown);
+    return "later";
+  }
+}
+
+async function reconcileUntilStopped(context: CheckpointContext, hooks: TimerHooks): Promise<void> {
+  const { stopping, waiting } = context;
+  while (!stopping.aborted) {
+    await reconcile(context, waiting, hooks).catch((thrown: unknown) => {
+      if (!stopping.aborted) hooks.onFault(thrown);
+    });
+    await pause(RECONCILE_MS, stopping);
+  }
+}
+
+async function invalidateOnReconnect({ store, waiting }: CheckpointContext): Promise<void> {
+  for await (const { type } of store.status()) if (type === "reconnect") waiting.invalidate();
+}

@@ -1,0 +1,183 @@
+/**
+ * Stores checkpoints (§13.6). Any number of provisioners may do so at once.
+ *
+ * Invariants
+ * 1. A checkpoint exists once its status does. The spec is written first, and repeating the request completes it.
+ * 2. Creating the settlement fact decides the outcome, so exactly one resume, expiry or cancellation wins.
+ * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
+ */
+import { isConflict } from "../../../shared/broker/errors.ts";
+import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
+import { leaderLast } from "../../../shared/broker/storage/leader.ts";
+import { type TypedRow, readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { Checkpoint, type CheckpointRef, CheckpointTerms } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { canonicalJson } from "../../../shared/protocol/base/canonical.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import {
+  AnswerRow,
+  CheckpointSpec,
+  CheckpointStatus,
+  Settlement,
+  settlementSubject,
+} from "../../../shared/protocol/records/checkpoint-rows.ts";
+import type { SpaceContext } from "../context.ts";
+
+export type CheckpointStore = Pick<SpaceContext, "space" | "names" | "store" | "writer" | "now">;
+
+/** `revision` is that of the status. */
+export type StoredCheckpoint = {
+  readonly spec: CheckpointSpec;
+  readonly status: CheckpointStatus;
+  readonly revision: number;
+};
+
+type Outcome =
+  | { readonly outcome: "resumed"; readonly answerId: string }
+  | { readonly outcome: "expired" | "cancelled" };
+
+/** Resolves with `undefined` if another writer got there first. */
+export function unlessConflict<T>(write: Promise<T>): Promise<T | undefined> {
+  return write.catch((error: unknown) => {
+    if (isConflict(error)) return undefined;
+    throw error;
+  });
+}
+
+/** Creates a row, or replaces the given revision. Returns the new revision, or `undefined` after a conflict. */
+export function writeRow(
+  { names, writer }: CheckpointStore,
+  key: string,
+  row: object,
+  revision?: number,
+): Promise<number | undefined> {
+  const write = [bucketStream(names.bucket.records), kvKey(names.bucket.records, key), encodeJson(row)] as const;
+  return unlessConflict(revision === undefined ? writer.create(...write) : writer.cas(...write, revision));
+}
+
+export async function readSpec(
+  { store, names }: CheckpointStore,
+  ref: CheckpointRef,
+): Promise<TypedRow<CheckpointSpec>> {
+  const row = await readTyped(store, names.bucket.records, recordKey("cp", ref, "spec"), CheckpointSpec);
+  if (row === undefined) throw notFound(ref);
+  return row;
+}
+
+export async function findCheckpoint(
+  context: CheckpointStore,
+  ref: CheckpointRef,
+): Promise<StoredCheckpoint | undefined> {
+  const { store, names, space } = context;
+  const status = await readTyped(store, names.bucket.records, recordKey("cp", ref, "status"), CheckpointStatus);
+  if (status === undefined) return undefined;
+  const [spec, fact] = await Promise.all([
+    readSpec(context, ref),
+    status.value.state === "waiting" ? leaderLast(store, names.epf, settlementSubject(space, ref)) : undefined,
+  ]);
+  const stored = { spec: spec.value, status: status.value, revision: status.revision };
+  if (fact === undefined) return stored;
+  const settlement = Settlement.safeParse(parseJson(fact.data));
+  if (!settlement.success) throw unreadableRowError(fact.subject);
+  return copySettlement(context, stored, settlement.data);
+}
+
+export async function loadCheckpoint(context: CheckpointStore, ref: CheckpointRef): Promise<StoredCheckpoint> {
+  const stored = await findCheckpoint(context, ref);
+  if (stored === undefined) throw notFound(ref);
+  return stored;
+}
+
+/** Returns the existing checkpoint if the token was already used with the same terms. */
+export async function createCheckpoint(context: CheckpointStore, wanted: CheckpointSpec): Promise<StoredCheckpoint> {
+  const created = await writeRow(context, recordKey("cp", wanted, "spec"), wanted);
+  const { value: spec, revision: observedSpecRevision } =
+    created === undefined ? await readSpec(context, wanted) : { value: wanted, revision: created };
+  if (created === undefined && termsOf(spec) !== termsOf(wanted)) {
+    throw notExecuted(
+      ErrorCode.Conflict,
+      `the checkpoint ${spec.token} already exists with another schema, holder or approval`,
+      "use a new token for a new question",
+    );
+  }
+  const status = { v: 1, state: "waiting", generation: 1, deadline: spec.deadline, observedSpecRevision } as const;
+  const revision = await writeRow(context, recordKey("cp", spec, "status"), status);
+  return revision === undefined ? loadCheckpoint(context, spec) : { spec, status, revision };
+}
+
+const termsOf = (spec: CheckpointSpec): string => canonicalJson(CheckpointTerms.parse(spec));
+
+/** Moves the deadline. The new generation makes the previous timer stale. */
+export async function extendCheckpoint(
+  context: CheckpointStore,
+  ref: CheckpointRef,
+  deadline: number,
+): Promise<StoredCheckpoint> {
+  const stored = await loadCheckpoint(context, ref);
+  assertWaiting(context, stored);
+  if (stored.status.deadline === deadline) return stored;
+  const status = { ...stored.status, deadline, generation: stored.status.generation + 1 };
+  const revision = await writeRow(context, recordKey("cp", ref, "status"), status, stored.revision);
+  return revision === undefined ? extendCheckpoint(context, ref, deadline) : { ...stored, status, revision };
+}
+
+/** Returns `undefined` if the checkpoint was already settled. */
+export async function settle(
+  context: CheckpointStore,
+  stored: StoredCheckpoint,
+  outcome: Outcome,
+): Promise<StoredCheckpoint | undefined> {
+  if (stored.status.state !== "waiting") return undefined;
+  const { writer, names, space, now } = context;
+  const settlement: Settlement = { v: 1, token: stored.spec.token, ts: now(), ...outcome };
+  const seq = await unlessConflict(
+    writer.create(names.epf, settlementSubject(space, stored.spec), encodeJson(settlement)),
+  );
+  return seq === undefined ? undefined : copySettlement(context, stored, settlement);
+}
+
+async function copySettlement(
+  context: CheckpointStore,
+  stored: StoredCheckpoint,
+  fact: Settlement,
+): Promise<StoredCheckpoint> {
+  const settled = { ...stored.status, settledAt: fact.ts };
+  const status: CheckpointStatus =
+    fact.outcome === "resumed"
+      ? { ...settled, state: fact.outcome, settledAnswerId: fact.answerId }
+      : { ...settled, state: fact.outcome };
+  const revision = await writeRow(context, recordKey("cp", stored.spec, "status"), status, stored.revision);
+  return revision === undefined ? loadCheckpoint(context, stored.spec) : { ...stored, status, revision };
+}
+
+/** A checkpoint counts as expired from its deadline, even if its timer has not fired yet. */
+export function assertWaiting({ now }: CheckpointStore, stored: StoredCheckpoint): void {
+  if (stored.status.state !== "waiting" || now() >= stored.status.deadline) throw noLongerWaiting(stored);
+}
+
+export function noLongerWaiting({ status: { state, deadline } }: StoredCheckpoint): CotalError {
+  if (state === "resumed") return notExecuted(ErrorCode.Conflict, "the checkpoint was already answered");
+  if (state === "cancelled") return notExecuted(ErrorCode.Conflict, "the checkpoint was cancelled");
+  return notExecuted(ErrorCode.Expired, `the checkpoint expired at ${new Date(deadline).toISOString()}`);
+}
+
+function notFound({ endpoint, token }: CheckpointRef): CotalError {
+  return notExecuted(ErrorCode.NotFound, `the endpoint ${endpoint} has no checkpoint ${token}`);
+}
+
+/** Combines the rows into the form that clients see. A denial is stored as a resume whose answer says no. */
+export async function presentCheckpoint(
+  { store, names }: CheckpointStore,
+  { spec, status }: StoredCheckpoint,
+): Promise<Checkpoint> {
+  const id = status.state === "resumed" ? status.settledAnswerId : undefined;
+  if (id === undefined) return Checkpoint.parse({ ...spec, ...status });
+  const key = recordKey("answer", { ...spec, id });
+  const answer = (await readTyped(store, names.bucket.records, key, AnswerRow))?.value;
+  if (answer === undefined) throw unreadableRowError(key);
+  const state = answer.deny === true ? "denied" : "resumed";
+  return Checkpoint.parse({ ...spec, ...status, state, answer: { ...answer, id } });
+}

@@ -1,0 +1,50 @@
+/** Metrics and logs for checkpoints and their timers. */
+import type { Context } from "../../../shared/daemon/lifecycle.ts";
+import { createLogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { TimerResult } from "./timers.ts";
+
+export type TimerHooks = {
+  readonly onTimer: (result: TimerResult) => void;
+  readonly onWaiting: (count: number) => void;
+  readonly onFault: (thrown: unknown) => void;
+};
+
+export const NO_TIMER_HOOKS: TimerHooks = {
+  onTimer: () => undefined,
+  onWaiting: () => undefined,
+  onFault: () => undefined,
+};
+
+const LOG_LINES_PER_MINUTE = 10;
+
+export function timerTelemetry({
+  log,
+  metrics,
+}: Pick<Context<unknown>, "log" | "metrics">): (space: string) => TimerHooks {
+  const timers = metrics.counter({
+    name: `${metrics.prefix}timers_total`,
+    help: "Timer requests and fires, by result. The result overdue means that the reconciler expired a checkpoint.",
+    labels: ["space", "result"],
+  });
+  const faults = metrics.counter({
+    name: `${metrics.prefix}timer_faults_total`,
+    help: "Failures to schedule or expire checkpoints. Each is retried.",
+    labels: ["space", "code"],
+  });
+  const waiting = metrics.gauge({
+    name: `${metrics.prefix}checkpoints_waiting`,
+    help: "Checkpoints that are waiting for an answer or a deadline.",
+    labels: ["space"],
+  });
+  const limitLog = createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());
+  return (space) => ({
+    onTimer: (result) => timers.inc({ space, result }),
+    onWaiting: (count) => waiting.set({ space }, count),
+    onFault: (thrown) => {
+      const err = toCotalError(thrown);
+      faults.inc({ space, code: err.code });
+      limitLog((dropped) => log.warn("Cannot process timers; retrying", { space, err, ...dropped }));
+    },
+  });
+}

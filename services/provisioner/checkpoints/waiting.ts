@@ -1,0 +1,68 @@
+/**
+ * An in-memory list of the waiting checkpoints, updated from the statuses written since its last refresh.
+ *
+ * It may be slightly stale, so whoever acts on an entry reads that checkpoint from the stream leader first.
+ */
+import pLimit from "p-limit";
+import { type BucketRow, allRows } from "../../../shared/broker/storage/rows.ts";
+import type { CheckpointRef } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { parseRecordKey, recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { CheckpointStatus } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import type { Approvers } from "./resume.ts";
+import type { CheckpointStore } from "./store.ts";
+
+export type WaitingEntry = CheckpointRef & {
+  readonly deadline: number;
+  /** The revision of the status. */
+  readonly revision: number;
+  /** Set once the reconciler has verified the schedule. */
+  armed?: true;
+  /** Cached from the spec. `null` if the checkpoint is not an approval. */
+  approvers?: Approvers | null;
+};
+
+export type WaitingList = {
+  /** Returns the entries in the order of their revisions. */
+  readonly refresh: () => Promise<readonly WaitingEntry[]>;
+  /** Makes the next refresh read every status, because a restarted broker may have lost writes. */
+  readonly invalidate: () => void;
+  /** An endpoint's waiting checkpoints at the last refresh. */
+  readonly count: (endpoint: string) => number;
+};
+
+const PAGE = 1000;
+
+export function createWaitingList({ store, names }: CheckpointStore): WaitingList {
+  const entries = new Map<string, WaitingEntry>();
+  const counts = new Map<string, number>();
+  const count = (endpoint: string): number => counts.get(endpoint) ?? 0;
+  const oneAtATime = pLimit(1);
+  const filter = recordFilter("cp", "status");
+  let cursor = 1;
+
+  const refresh = async (): Promise<WaitingEntry[]> => {
+    if (cursor === 1) entries.clear();
+    // Direct gets are fast but may lag, so the leader supplies the last few rows.
+    for (const via of ["direct", "leader"] as const) {
+      for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: PAGE, via })) {
+        const entry = entryOf(row);
+        entries.delete(row.key);
+        if (entry !== undefined) entries.set(row.key, entry);
+        cursor = row.seq + 1;
+      }
+    }
+    counts.clear();
+    for (const { endpoint } of entries.values()) counts.set(endpoint, count(endpoint) + 1);
+    return [...entries.values()];
+  };
+  return { refresh: () => oneAtATime(refresh), invalidate: () => void oneAtATime(() => (cursor = 1)), count };
+}
+
+function entryOf({ key, data, seq }: BucketRow): WaitingEntry | undefined {
+  const status = CheckpointStatus.safeParse(parseJson(data)).data;
+  if (status?.state !== "waiting") return undefined;
+  const { endpoint, token } = parseRecordKey(key)?.values ?? {};
+  if (endpoint === undefined || token === undefined) return undefined;
+  return { endpoint, token, deadline: status.deadline, revision: seq };
+}

@@ -1,0 +1,46 @@
+/** Authorizes the commands with which an endpoint process changes its own durable state. */
+import type { CallingInstance } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { samePrincipal } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { EndpointName, isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import type { SpaceContext } from "../context.ts";
+import { readSpec } from "../service-records.ts";
+
+type Store = Pick<SpaceContext, "store" | "names" | "daemon">;
+
+/**
+ * Throws `permission-denied` unless the caller serves the endpoint, and `expired` if a later epoch has taken over the
+ * instance. A daemon passes before it is registered, because it serves without waiting for that.
+ */
+export async function assertCurrentInstance(context: Store, caller: Caller, instance: CallingInstance): Promise<void> {
+  const { endpoint, epoch } = instance;
+  const [allowed, status] = await Promise.all([
+    serves(context, caller, instance),
+    readTyped(context.store, context.names.bucket.records, recordKey("svc", instance, "status"), RegistrationStatus),
+  ]);
+  const current = status?.value.epoch ?? epoch;
+  if (!allowed || (epoch > current && !isCoreEndpoint(endpoint))) {
+    throw notExecuted(ErrorCode.PermissionDenied, `you do not serve this instance of ${endpoint}`, "register it first");
+  }
+  if (epoch < current) {
+    throw notExecuted(
+      ErrorCode.Expired,
+      `epoch ${epoch} of this instance was superseded by epoch ${current}`,
+      "stop this process: another one has taken its place",
+    );
+  }
+}
+
+async function serves(
+  context: Store,
+  { principal }: Caller,
+  { endpoint, instanceId }: CallingInstance,
+): Promise<boolean> {
+  if (!isCoreEndpoint(endpoint)) return (await readSpec(context, endpoint, instanceId))?.spec.owner === principal.owner;
+  // All daemons share one owner, and each is named after its endpoint.
+  return samePrincipal(principal, { ...context.daemon(EndpointName.Provisioner), actor: endpoint });
+}

@@ -1,0 +1,49 @@
+/** Holds a read open until a stream has something new, without creating a consumer. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { deferred } from "../../async/deferred.ts";
+import { waitAtMost } from "../../async/wait.ts";
+import { type StoredEntry, leaderNext } from "./leader.ts";
+
+/** Clients use a longer deadline than this. */
+const HOLD_MS = 5000;
+/** A subscriber can see a message before it is stored, so the read is repeated at growing intervals. */
+const RECHECK = { firstMs: 250, afterPublishMs: 2, factor: 4 } as const;
+
+export type StreamPosition = { readonly stream: string; readonly filter: string; readonly after: number };
+
+/** Yields the matching messages after a sequence, from the stream leader. */
+export async function* entriesAfter(
+  nc: NatsConnection,
+  { stream, filter, after }: StreamPosition,
+): AsyncGenerator<StoredEntry> {
+  let entry = await leaderNext(nc, stream, filter, after + 1);
+  while (entry !== undefined) {
+    yield entry;
+    entry = await leaderNext(nc, stream, filter, entry.seq + 1);
+  }
+}
+
+/** Resolves when a matching message is stored, after a few seconds, or on abort. It subscribes to the filter. */
+export async function waitForEntry(
+  nc: NatsConnection,
+  { stream, filter, after }: StreamPosition,
+  signal: AbortSignal,
+): Promise<void> {
+  const endsAt = performance.now() + HOLD_MS;
+  let woken = deferred<true>();
+  const wake = (): void => woken.resolve(true);
+  const subscription = nc.subscribe(filter, { callback: wake });
+  signal.addEventListener("abort", wake);
+  try {
+    let delayMs: number = RECHECK.firstMs;
+    while (!signal.aborted && performance.now() < endsAt) {
+      if ((await leaderNext(nc, stream, filter, after + 1)) !== undefined) return;
+      const published = await waitAtMost(woken.promise, Math.max(1, Math.min(delayMs, endsAt - performance.now())));
+      delayMs = published ? RECHECK.afterPublishMs : delayMs * RECHECK.factor;
+      woken = deferred();
+    }
+  } finally {
+    signal.removeEventListener("abort", wake);
+    subscription.unsubscribe();
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * An endpoint's checkpoints and durable timers (§13.6). The provisioner stores and expires them, so they outlive this
+ * process, and any instance of the endpoint can wait for them.
+ */
+import { setMaxListeners } from "node:events";
+import pLimit from "p-limit";
+import {
+  type CallingInstance,
+  Checkpoint,
+  CheckpointAnswer,
+  type CheckpointResponse,
+  type CheckpointTerms,
+  Settlements,
+} from "../../protocol/api/checkpoint-shapes.ts";
+import { StateCommand } from "../../protocol/api/state-contract.ts";
+import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
+import { dotForm } from "../../protocol/base/principals.ts";
+import { type Caller, EndpointName } from "../../protocol/endpoint/grammar.ts";
+import { derivedId } from "../../protocol/records/checkpoint-rows.ts";
+import type { Call } from "../rpc/caller.ts";
+import { LONG_POLL_DEADLINE_MS, retryTransient } from "../rpc/transient.ts";
+import { createWaiters } from "./waiters.ts";
+
+/** A new checkpoint. */
+export type CheckpointRequest = CheckpointTerms & {
+  /** 1 to 64 letters, digits, `_` or `-`, unique within the endpoint. A token cannot be reused. */
+  readonly token: string;
+  /** When it expires, in epoch milliseconds. */
+  readonly deadline: number;
+};
+
+/** Creates and awaits an endpoint's checkpoints. */
+export type Checkpoints = {
+  /** Repeating it returns the existing checkpoint, with its first deadline. Other terms are a `conflict`. */
+  readonly create: (request: CheckpointRequest) => Promise<Checkpoint>;
+  readonly get: (token: string) => Promise<Checkpoint | undefined>;
+  /** Resolves once the checkpoint is settled, however long an outage lasts. Aborting leaves the checkpoint waiting. */
+  readonly wait: (token: string, signal?: AbortSignal) => Promise<Checkpoint>;
+  /** Creates a timer and waits for it. Its state is then `expired`, unless it was cancelled. */
+  readonly sleepUntil: (token: string, deadline: number, signal?: AbortSignal) => Promise<Checkpoint>;
+  /** Moves the deadline of a waiting checkpoint, in either direction. */
+  readonly extend: (token: string, deadline: number) => Promise<Checkpoint>;
+  /** Returns the final state, which is not `cancelled` if it was already settled. */
+  readonly cancel: (token: string) => Promise<Checkpoint>;
+  /** Answers for the caller of one of this endpoint's commands. A second answer is a `conflict`. */
+  readonly resume: (token: string, response: CheckpointResponse & { readonly by: Caller }) => Promise<Checkpoint>;
+  /** Rejects this process's waits with `cancelled`. The checkpoints remain. */
+  readonly close: () => void;
+};
+
+/** Below the provisioner's limit per caller. */
+const CONCURRENCY = 16;
+/** How long an idempotent request is retried. */
+const RETRY_MS = 60_000;
+
+/** Derives a token from the values that identify a step, so that a restarted process finds the same checkpoint. */
+export const checkpointToken = (...parts: readonly (string | number)[]): string => derivedId(parts);
+
+export function createCheckpoints({
+  call,
+  endpoint,
+  instanceId,
+  epoch,
+}: CallingInstance & { readonly call: Call }): Checkpoints {
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  const limit = pLimit(CONCURRENCY);
+  const send = async (args: object): Promise<CheckpointAnswer> => {
+    closing.signal.throwIfAborted();
+    const request = { ...args, endpoint, instanceId, epoch };
+    const options = { deadlineMs: LONG_POLL_DEADLINE_MS };
+    return CheckpointAnswer.parse(
+      (await call(EndpointName.Provisioner, StateCommand.Checkpoint, request, options)).data,
+    );
+  };
+  const retried = async (args: object, limitMs = RETRY_MS): Promise<Checkpoint | undefined> =>
+    (await retryTransient(() => limit(send, args), closing.signal, limitMs)).checkpoint;
+  const change = async (args: object): Promise<Checkpoint> => Checkpoint.parse(await retried(args));
+  const wait = createWaiters({
+    read: (token) => retried({ op: "get", token }, Infinity),
+    poll: async (cursor) => Settlements.parse((await send({ op: "poll", cursor })).settled),
+    closing: closing.signal,
+  });
+  return {
+    create: (request) => change({ ...request, op: "create" }),
+    get: (token) => retried({ op: "get", token }),
+    wait,
+    sleepUntil: async (token, deadline, signal) => {
+      const timer = await change({ op: "create", token, deadline });
+      return timer.state === "waiting" ? wait(token, signal) : timer;
+    },
+    extend: (token, deadline) => change({ op: "extend", token, deadline }),
+    cancel: (token) => change({ op: "cancel", token }),
+    resume: async (token, { by: { principal, uid }, ...response }) => {
+      const by = { id: dotForm(principal), lifecycleUid: uid };
+      return Checkpoint.parse((await limit(send, { ...response, op: "resume", token, by })).checkpoint);
+    },
+    close: () => closing.abort(notExecuted(ErrorCode.Cancelled, "the endpoint is stopping")),
+  };
+}

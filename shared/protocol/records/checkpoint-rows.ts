@@ -1,0 +1,79 @@
+/** The stored forms of a checkpoint (§13.6), and the subjects and consumers of its timer. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { CallingInstance, type CheckpointRef, CheckpointResponse, CheckpointTerms } from "../api/checkpoint-shapes.ts";
+import { canonicalJson } from "../base/canonical.ts";
+import { ID_TOKEN } from "../base/grammar.ts";
+import { ROOT, spaceToken } from "../base/subjects.ts";
+import { joinSubject } from "../endpoint/forms.ts";
+import { endpointToken } from "../endpoint/names.ts";
+import { planeSubject } from "../endpoint/planes.ts";
+import { factTopic } from "../endpoint/topics.ts";
+
+const v = z.literal(1);
+const id = z.string().regex(ID_TOKEN);
+const count = z.int().nonnegative();
+const unanswered = z.enum(["expired", "cancelled"]);
+
+/** `cp.<endpoint>.<token>.spec`, written once. It names the process that created it and the first deadline. */
+export const CheckpointSpec = z.object({
+  v,
+  ...CallingInstance.shape,
+  token: id,
+  createdAt: count,
+  deadline: count,
+  ...CheckpointTerms.shape,
+});
+export type CheckpointSpec = z.infer<typeof CheckpointSpec>;
+
+const timer = { v, generation: count, deadline: count, observedSpecRevision: count };
+
+/** `cp.<endpoint>.<token>.status`. Once settled, it is a copy of the settlement that outlives the facts stream. */
+export const CheckpointStatus = z.discriminatedUnion("state", [
+  z.strictObject({ ...timer, state: z.literal("waiting") }),
+  z.strictObject({ ...timer, state: z.literal("resumed"), settledAt: count, settledAnswerId: id.optional() }),
+  z.strictObject({ ...timer, state: unanswered, settledAt: count }),
+]);
+export type CheckpointStatus = z.infer<typeof CheckpointStatus>;
+
+/** The fact that settles a checkpoint. It names the accepted answer, but never contains it. */
+export const Settlement = z.discriminatedUnion("outcome", [
+  z.strictObject({ v, token: id, ts: count, outcome: z.literal("resumed"), answerId: id.optional() }),
+  z.strictObject({ v, token: id, ts: count, outcome: unanswered }),
+]);
+export type Settlement = z.infer<typeof Settlement>;
+
+/** `answer.<endpoint>.<token>.<answerId>`. It has no effect unless the settlement names it. */
+export const AnswerRow = CheckpointResponse.extend({ v, token: id, answerId: id, by: z.string(), at: count });
+export type AnswerRow = z.infer<typeof AnswerRow>;
+
+/** The body of a timer's `.schedule`, `.armed` and `.fire` messages. The timer id is the checkpoint's token. */
+export const TimerMessage = z.object({ timerId: id, generation: count });
+export type TimerMessage = z.infer<typeof TimerMessage>;
+
+/** A 43-character id that depends only on a JSON value. */
+export const derivedId = (value: unknown): string =>
+  createHash("sha256").update(canonicalJson(value)).digest("base64url");
+
+export function settlementSubject(space: string, { endpoint, token }: CheckpointRef): string {
+  return planeSubject(space, { plane: "epf", endpoint, topic: factTopic({ family: "cp", token }) });
+}
+
+/** Matches the settlements of one endpoint, or of all. */
+export function settlementFilter(space: string, endpoint?: string): string {
+  const name = endpoint === undefined ? "*" : endpointToken(endpoint);
+  return joinSubject([ROOT, spaceToken(space), "epf", name, "cp", ">"]);
+}
+
+export function timerSubject(
+  space: string,
+  { endpoint, instanceId, epoch, token }: CallingInstance & CheckpointRef,
+  stage: "schedule" | "armed" | "fire",
+): string {
+  return planeSubject(space, { plane: "ept", endpoint, instanceId, epoch, timerId: token, timer: stage });
+}
+
+/** The durable consumers of schedule requests and of fired timers. */
+export function timerDurables(space: string): { readonly requests: string; readonly fires: string } {
+  return { requests: `timerw_${spaceToken(space)}`, fires: `timerf_${spaceToken(space)}` };
+}

@@ -1,0 +1,42 @@
+/**
+ * The keys and rows of the record kinds that endpoints declare: `<endpoint>.record.<kind>.<id>.spec` and `.status`.
+ *
+ * A custom endpoint's name is reverse-DNS, so these keys cannot collide with the kinds in `../ledger/record-kinds.ts`.
+ */
+import { z } from "zod";
+import { badRequest } from "../base/errors.ts";
+import { writeToken } from "../endpoint/forms.ts";
+import { endpointToken, isCoreEndpoint } from "../endpoint/names.ts";
+import type { RecordHalf } from "../ledger/record-kinds.ts";
+
+/** The kind that every endpoint has: one record per instance, written by registration. */
+export const INSTANCE_KIND = "svc";
+
+export type RecordRef = { readonly endpoint: string; readonly kind: string; readonly id: string };
+
+/** `uid` is chosen when the record is created. A status with another `uid` belongs to a deleted record. */
+export const SpecRow = z.object({ v: z.literal(1), uid: z.string(), value: z.unknown() });
+export const StatusRow = SpecRow.extend({ observedSpecRevision: z.int().nonnegative() });
+
+/** Matches one half of every custom record. */
+export const customRecordFilter = (half: RecordHalf): string => `*.record.*.*.${half}`;
+
+export const isCustomRecordKey = (key: string): boolean => /^[^.]+_[^.]+\.record\./.test(key);
+
+function kindPrefix(endpoint: string, kind: string): string {
+  if (kind === INSTANCE_KIND) return `${INSTANCE_KIND}.${endpointToken(endpoint)}`;
+  if (isCoreEndpoint(endpoint)) throw badRequest(`the endpoint ${endpoint} has only records of kind ${INSTANCE_KIND}`);
+  return `${endpointToken(endpoint)}.record.${writeToken("kind", kind)}`;
+}
+
+export function endpointRecordKey({ endpoint, kind, id }: RecordRef, half: RecordHalf): string {
+  return `${kindPrefix(endpoint, kind)}.${writeToken("id", id)}.${half}`;
+}
+
+/** Matches both halves of one record, or of every record of a kind. */
+export function endpointRecordFilter(endpoint: string, kind: string, id: string | undefined): string {
+  return `${kindPrefix(endpoint, kind)}.${id === undefined ? "*" : writeToken("id", id)}.*`;
+}
+
+/** The id in a key or subject that `endpointRecordFilter` matches. */
+export const recordIdOf = (key: string): string => key.split(".").at(-2) ?? "";

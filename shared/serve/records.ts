@@ -1,0 +1,54 @@
+/** Reads the two keys of an endpoint's record as one value (§13.4). */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { type TypedRow, readTyped } from "../broker/storage/typed-rows.ts";
+import type { z } from "zod";
+import type { EndpointRecord } from "../protocol/api/record-shapes.ts";
+import type { SpaceNames } from "../protocol/base/names.ts";
+import { RegistrationSpec, RegistrationStatus } from "../protocol/ledger/service-rows.ts";
+import {
+  INSTANCE_KIND,
+  type RecordRef,
+  SpecRow,
+  StatusRow,
+  endpointRecordKey,
+} from "../protocol/records/endpoint-records.ts";
+
+type Store = { readonly store: NatsConnection; readonly names: SpaceNames };
+type Halves<Spec, Status> = {
+  readonly spec: TypedRow<Spec> | undefined;
+  readonly status: TypedRow<Status> | undefined;
+};
+export type CustomHalves = Halves<z.infer<typeof SpecRow>, z.infer<typeof StatusRow>>;
+
+/** Reads the status first, and both from the leader, so the status never describes a newer spec than the one read. */
+export async function readHalves<Spec, Status>(
+  { store, names }: Store,
+  ref: RecordRef,
+  specSchema: z.ZodType<Spec>,
+  statusSchema: z.ZodType<Status>,
+): Promise<Halves<Spec, Status>> {
+  const status = await readTyped(store, names.bucket.records, endpointRecordKey(ref, "status"), statusSchema);
+  return { status, spec: await readTyped(store, names.bucket.records, endpointRecordKey(ref, "spec"), specSchema) };
+}
+
+export function mergeHalves(id: string, { spec, status }: CustomHalves): EndpointRecord | undefined {
+  if (spec === undefined) return undefined;
+  const record = { id, spec: spec.value.value, specRevision: spec.revision, statusRevision: 0 };
+  if (status?.value.uid !== spec.value.uid) return record;
+  const { value, observedSpecRevision } = status.value;
+  return { ...record, status: value, statusRevision: status.revision, observedSpecRevision };
+}
+
+export async function readRecord(store: Store, ref: RecordRef): Promise<EndpointRecord | undefined> {
+  if (ref.kind !== INSTANCE_KIND) return mergeHalves(ref.id, await readHalves(store, ref, SpecRow, StatusRow));
+  const { spec, status } = await readHalves(store, ref, RegistrationSpec, RegistrationStatus);
+  if (spec === undefined) return undefined;
+  const observed = status && { status: status.value, observedSpecRevision: status.value.observedSpecRevision };
+  return {
+    id: ref.id,
+    spec: spec.value,
+    specRevision: spec.revision,
+    statusRevision: status?.revision ?? 0,
+    ...observed,
+  };
+}
