@@ -34,7 +34,10 @@ export function ownIdentity(): ProcessIdentity {
 
 export function isAlive(identity: ProcessIdentity): boolean {
   const current = identify(identity.pid);
-  return current !== undefined && current.start === identity.start && current.boot === identity.boot;
+  if (current?.boot !== identity.boot) return false;
+  if (current.start === identity.start) return true;
+  // A launcher of the first release recorded local time.
+  return process.platform !== "linux" && startFromPs(identity.pid, {}) === identity.start;
 }
 
 /** Returns false if the process has exited or its PID was reused. */
@@ -87,9 +90,11 @@ function readStartTime(pid: number): string | undefined {
   return state === "Z" || state === "X" ? undefined : fields[START_FIELD];
 }
 
-function startFromPs(pid: number): string | undefined {
+/** `ps` prints local time in the user's language by default, which would change the identity of a running process. */
+export function startFromPs(pid: number, format: NodeJS.ProcessEnv = { TZ: "UTC", LC_ALL: "C" }): string | undefined {
   try {
-    const text = execFileSync("ps", ["-o", "lstart=", "-p", String(pid)], { encoding: "utf8" }).trim();
+    const env = { ...process.env, ...format };
+    const text = execFileSync("ps", ["-o", "lstart=", "-p", String(pid)], { encoding: "utf8", env }).trim();
     return text === "" ? undefined : text;
   } catch {
     return undefined;
