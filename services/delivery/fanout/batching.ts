@@ -20,7 +20,10 @@ import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
 import { type Marker, markerMessage, writeMarker } from "./marker.ts";
 
 const MAX_BYTES = 4 * 1024 * 1024;
-/** The broker allows 50 open batches per stream, so pipelining is off above this many groups. */
+/**
+ * The broker allows 50 open batches per stream. With more groups than this, a batch is sent together with its commit,
+ * so that each connection has at most one open.
+ */
 const MAX_PIPELINED_GROUPS = 16;
 
 export type CopyBatcher = {
@@ -52,11 +55,12 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
   let lastBatch: Promise<Marker> = Promise.resolve(claimed);
 
   const storeAfter = async (previous: Promise<Marker>, messages: readonly BatchMessage[], row: MarkerRow) => {
-    const staged = messages.length === 0 ? undefined : stageBatch(nc, dlv, messages);
+    const staged = groups > MAX_PIPELINED_GROUPS ? undefined : stageBatch(nc, dlv, messages);
     const { seq } = await previous;
+    const commit = () => (staged ?? stageBatch(nc, dlv, messages)).commit(markerMessage(location, row, seq));
     let marker: Marker;
-    if (staged === undefined) marker = await writeMarker(writer, location, row, seq);
-    else marker = { row, seq: (await writer.effect(() => staged.commit(markerMessage(location, row, seq)))).lastSeq };
+    if (messages.length === 0) marker = await writeMarker(writer, location, row, seq);
+    else marker = { row, seq: (await writer.effect(commit)).lastSeq };
     onStored(row, messages.length);
     return marker;
   };
