@@ -13,6 +13,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DAEMONS, type DaemonName, daemonsFor } from "../shared/trust/daemons.ts";
+import { compareVersions } from "../shared/broker/connection/minimum-version.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../shared/protocol/base/errors.ts";
 import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
 import { spaceToken } from "../shared/protocol/base/subjects.ts";
@@ -115,10 +116,8 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
 
   const binary = findBroker(process.env);
   const version = await timed("trust", "keys and broker configuration", async () => {
-    const init = initTrust(options, port, isOpen);
-    init.catch(() => undefined);
     const found = await brokerVersion(binary);
-    await init;
+    await initTrust(options, port, isOpen, found);
     return found;
   });
   recorder.begin({
@@ -180,7 +179,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 
-function initTrust(options: PlaneOptions, port: number, isOpen: boolean): Promise<unknown> {
+function initTrust(options: PlaneOptions, port: number, isOpen: boolean, version: string): Promise<unknown> {
   return runTrust(
     TrustCommand.Init,
     {
@@ -188,6 +187,8 @@ function initTrust(options: PlaneOptions, port: number, isOpen: boolean): Promis
       host: LOOPBACK,
       port: String(port),
       ...(isOpen ? { open: true } : {}),
+      // An open broker has no account in which to set the limit.
+      ...(isOpen && compareVersions(version, "2.15") >= 0 ? { "unlimited-consumers": true } : {}),
     },
     options.signal,
   );

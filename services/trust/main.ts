@@ -101,6 +101,7 @@ async function init(options: Options): Promise<object> {
     resolverDir: join(folder, "accounts"),
     pidFile: join(folder, "nats-server.pid"),
     maxPayload: MAX_PAYLOAD,
+    unlimitedConsumers: options["unlimited-consumers"] === true,
     ...(trust === undefined
       ? {}
       : {
@@ -376,6 +377,7 @@ async function main(): Promise<number> {
         "disk-bytes": string,
         connections: string,
         open: { type: "boolean" },
+        "unlimited-consumers": { type: "boolean" },
       },
     });
     process.stdout.write(`${JSON.stringify(await run(values))}\n`);

@@ -9,6 +9,8 @@ export type ServerConfig = {
   readonly resolverDir: string;
   readonly pidFile: string;
   readonly maxPayload: number;
+  /** Removes the default limit of 1,000 consumers per stream. Brokers before 2.15 reject the setting. */
+  readonly unlimitedConsumers?: boolean;
   /** Omitted for an open broker, which has no authentication. */
   readonly trust?: OperatorConfig;
 };
@@ -29,6 +31,7 @@ export const NO_SUBJECT_CACHE = "disable_sublist_cache: true";
 export const SYNC_INTERVAL = 'sync_interval: "1s"';
 
 export function serverConfigText(config: ServerConfig): string {
+  const limits = config.unlimitedConsumers === true ? ", limits { default_max_consumers: -1 }" : "";
   const common = [
     `listen: ${quoted(`${config.host}:${config.port}`)}`,
     ...(config.monitorPort === undefined ? [] : [`http: ${quoted(`127.0.0.1:${config.monitorPort}`)}`]),
@@ -39,7 +42,7 @@ export function serverConfigText(config: ServerConfig): string {
     NO_SUBJECT_CACHE,
     // Applies when the launcher sets a log file. Without it, rotated logs are never deleted.
     "logfile_max_num: 3",
-    `jetstream { store_dir: ${quoted(config.storeDir)}, ${SYNC_INTERVAL} }`,
+    `jetstream { store_dir: ${quoted(config.storeDir)}, ${SYNC_INTERVAL}${limits} }`,
   ];
   if (config.trust === undefined) return [...common, ""].join("\n");
   return [

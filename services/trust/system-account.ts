@@ -69,6 +69,8 @@ export async function pushAccount(connection: Connection, account: string, jwt: 
 export type ServerFacts = ServerLimits & {
   readonly name: string;
   readonly version: string;
+  /** Whether the feature flag `js_ack_fc_v2` is on. */
+  readonly longAckSubjects: boolean;
   /** Used and maximum storage in bytes, and the fsync interval. Absent without JetStream. */
   readonly store?: { readonly used: number; readonly most: number; readonly syncSeconds: number };
 };
@@ -82,6 +84,7 @@ const Varz = z.looseObject({
     max_control_line: z.number().optional(),
     max_payload: z.number(),
     auth_timeout: z.number(),
+    feature_flags: z.record(z.string(), z.boolean()).optional(),
     jetstream: z
       .looseObject({
         config: z
@@ -118,6 +121,7 @@ async function queryServers(connection: Connection, waitMs = 1500): Promise<Serv
       maxControlLine: varz.data.max_control_line ?? 4096,
       maxPayload: varz.data.max_payload,
       loginSeconds: varz.data.auth_timeout,
+      longAckSubjects: varz.data.feature_flags?.["js_ack_fc_v2"] === true,
       ...storeOf(varz),
     });
   }

@@ -68,6 +68,8 @@ const UNLIMITED = {
 /** NATS revokes a key's JWTs issued up to a given time. This one, the end of the year 9999, covers them all. */
 const REVOKE_ALL_BEFORE = 253_402_300_799;
 
+/** Per stream. Each actor needs one, and nats-server 2.15 allows only 1,000 in an account that states no limit. */
+const MAX_CONSUMERS = 1_000_000;
 const NO_JETSTREAM = { mem_storage: 0, disk_storage: 0, streams: 0, consumer: 0 } as const;
 
 export function operatorJwt(operator: SigningKey, system: string): Promise<string> {
@@ -139,7 +141,7 @@ export async function spaceAccounts(
       `${space}.store`,
       keys.store.pair,
       {
-        limits: { ...base, mem_storage: 0, disk_storage: options.diskBytes, streams: -1, consumer: -1 },
+        limits: { ...base, mem_storage: 0, disk_storage: options.diskBytes, streams: -1, consumer: MAX_CONSUMERS },
         exports,
         imports: [
           {

@@ -16,3 +16,12 @@ export function assertBrokerVersion(version: string, minimum: Version = MIN_BROK
     `upgrade the broker to nats-server ${minimum.join(".")} or newer`,
   );
 }
+
+/** Returns a positive number if `a` is the newer version. Pre-release suffixes are ignored. */
+export function compareVersions(a: string, b: string): number {
+  const rank = (version: string): number => {
+    const [major = 0, minor = 0, patch = 0] = version.match(/\d+/g)?.map(Number) ?? [];
+    return major * 1e8 + minor * 1e4 + patch;
+  };
+  return rank(a) - rank(b);
+}

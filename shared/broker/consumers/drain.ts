@@ -14,7 +14,7 @@ import { AckBody, jsApi, nakBody, parseAck } from "../../protocol/base/broker-su
 import type { ConsumerSpec } from "./durables.ts";
 import { ensureConsumer } from "../streams/ensure.ts";
 import { newInbox } from "../connection/inbox.ts";
-import { ackTimeMs } from "../../protocol/base/ack-subject.ts";
+import { ackTimeMs, shortAckSubject } from "../../protocol/base/ack-subject.ts";
 
 /** `done` acknowledges the message, `never` terminates it, and `later` NAKs it. */
 export type HandlerVerdict = "done" | "never" | "later";
@@ -131,7 +131,7 @@ async function handleAndAck(nc: NatsConnection, message: Msg, handle: DrainOptio
   const seq = parseAck(reply)?.streamSequence;
   if (reply === undefined || seq === undefined) return;
   const handled = await handle({ subject, data, headerNames: headerNamesOf(message), seq, timeMs: ackTimeMs(reply) });
-  nc.publish(reply, ACK_BODY[handled]);
+  nc.publish(shortAckSubject(reply), ACK_BODY[handled]);
 }
 
 const ACK_BODY: Readonly<Record<HandlerVerdict, string>> = {

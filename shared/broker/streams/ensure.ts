@@ -60,8 +60,13 @@ export async function verifyStreams(nc: NatsConnection, specs: readonly StreamSp
   });
 }
 
+/** The configuration to send. Options that are off are omitted, because a broker rejects fields newer than itself. */
+export function creationConfig({ adjustable: _, ...config }: StreamSpec): Json {
+  return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== false));
+}
+
 async function createStream(nc: NatsConnection, spec: StreamSpec): Promise<Json> {
-  const { adjustable: _, ...config } = spec;
+  const config = creationConfig(spec);
   try {
     // In pedantic mode the broker rejects settings that it would otherwise silently adjust.
     const response = await apiRequest(nc, jsApi.streamCreate(spec.name), `create stream ${spec.name}`, {

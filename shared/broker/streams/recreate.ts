@@ -13,6 +13,7 @@ import { CotalError, ErrorCode, Outcome, toCotalError } from "../../protocol/bas
 import { apiRequest, numberIn, parseApiResponse } from "../api.ts";
 import { ApiCode, apiNumber } from "../errors.ts";
 import { request } from "../connection/requests.ts";
+import { creationConfig } from "./ensure.ts";
 import type { StreamSpec } from "./resources.ts";
 import { assertStream, toPublishError } from "../storage/write.ts";
 
@@ -79,7 +80,7 @@ const EMPTY = new Uint8Array();
 
 /** Creates an empty stream that starts at `firstSeq`, and returns that sequence. */
 async function createAt({ nc, spec, maxPerSubject }: RecreateOptions, firstSeq: number): Promise<number> {
-  const { adjustable: _, ...config } = spec;
+  const config = creationConfig(spec);
   await apiRequest(nc, jsApi.streamCreate(spec.name), `create stream ${spec.name}`, {
     ...config,
     max_msgs_per_subject: maxPerSubject,

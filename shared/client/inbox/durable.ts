@@ -8,6 +8,7 @@
  * 3. Unacknowledged messages and outstanding pulls together stay within `capacity`.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { shortAckSubject } from "../../protocol/base/ack-subject.ts";
 import { AckBody, jsApi, nakBody, parseAck } from "../../protocol/base/broker-subjects.ts";
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { type Delivery, RejectReason } from "../../protocol/chat/message.ts";
@@ -104,7 +105,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
 
   /** Handles one pulled message. If it was not needed, may return how many more are waiting, so that pulling slows. */
   const receive = (message: Msg): number | undefined => {
-    const { reply } = message;
+    const reply = message.reply === undefined ? undefined : shortAckSubject(message.reply);
     const ack = parseAck(reply);
     if (reply === undefined || ack?.stream !== options.stream || ack.consumer !== options.durable) {
       // There is no valid ack subject to terminate it with.

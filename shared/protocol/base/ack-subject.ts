@@ -17,3 +17,12 @@ export function ackSubjectAt(reply: string, streamSequence: number): string {
   const tokens = reply.split(".");
   return tokens.with(ackOffset(tokens) + 3, String(streamSequence)).join(".");
 }
+
+/**
+ * Converts the long form, which a broker sends with `js_ack_fc_v2` on, to the short form that credentials permit. The
+ * broker accepts both.
+ */
+export function shortAckSubject(reply: string): string {
+  const tokens = reply.split(".");
+  return ackOffset(tokens) === 2 ? reply : [...tokens.slice(0, 2), ...tokens.slice(4, 11)].join(".");
+}

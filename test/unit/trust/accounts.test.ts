@@ -113,7 +113,7 @@ describe("W2.01 the three accounts of a space", () => {
     const none = { mem_storage: 0, disk_storage: 0, streams: 0, consumer: 0 };
     expect(front.nats.limits).toMatchObject(none);
     expect(auth.nats.limits).toMatchObject(none);
-    expect(store.nats.limits).toMatchObject({ mem_storage: 0, disk_storage: 1000, streams: -1, consumer: -1 });
+    expect(store.nats.limits).toMatchObject({ mem_storage: 0, disk_storage: 1000, streams: -1, consumer: 1_000_000 });
   });
 
   test("connections are limited and leaf nodes are forbidden", async () => {
