@@ -175,6 +175,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   Administer: [
     {
+      name: "broker",
+      summary: "Install or locate nats-server",
+      load: async () => (await import("./commands/broker.ts")).registerBroker,
+    },
+    {
       name: "space",
       summary: "Add or inspect a space",
       load: async () => (await import("./commands/space.ts")).registerSpace,

@@ -5,7 +5,7 @@ import { Exit, UsageError } from "../exit.ts";
 import { printFinding } from "../doctor/findings.ts";
 import { namedCredentials } from "../auth/identity.ts";
 import { type Invocation, handle } from "../program.ts";
-import { plural } from "../output/text.ts";
+import { oneLine, plural } from "../output/text.ts";
 
 export function registerDoctor(program: Command): void {
   handle(program.command("doctor").description("Check the space for problems and suggest fixes."), doctor);
@@ -13,7 +13,10 @@ export function registerDoctor(program: Command): void {
 
 async function doctor(invocation: Invocation<object>): Promise<Exit> {
   const { out } = invocation;
-  const { findings, checked } = await runChecks(invocation);
+  const { findings, notes = [], checked } = await runChecks(invocation);
+  for (const { check, message, next } of notes) {
+    out.notice({ kind: "notice", about: check, message, next }, `note ${check}: ${oneLine(message)}\n  next: ${next}`);
+  }
   for (const finding of findings) printFinding(out, finding);
   const summary =
     findings.length === 0

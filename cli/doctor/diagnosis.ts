@@ -20,13 +20,18 @@ import { frozenGateFindings } from "./frozen-gates.ts";
 import { operatorCredentials, withRail } from "../connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../connection/connect.ts";
 import { readLogin } from "../auth/login-file.ts";
-import { serverFindings } from "./server-findings.ts";
+import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
 import { exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
 
-export type Diagnosis = { readonly findings: readonly Finding[]; readonly checked: readonly string[] };
+export type Diagnosis = {
+  readonly findings: readonly Finding[];
+  readonly notes?: readonly Note[];
+  readonly checked: readonly string[];
+};
 
-type Check = { readonly name: string; readonly run: (target: Target) => Promise<readonly Finding[]> };
+type Results = readonly (Finding | Note)[];
+type Check = { readonly name: string; readonly run: (target: Target) => Promise<Results> };
 
 const BINARY: Check = { name: "broker binary", run: checkBinary };
 const PROCESSES: Check = { name: "daemons", run: checkProcesses };
@@ -53,14 +58,15 @@ export async function diagnose(target: Target, local: boolean, credentials?: Cre
     space,
   ];
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target)));
-  const findings = deduplicate(results.flat());
+  const unique = deduplicate(results.flat());
   return {
-    findings,
+    findings: unique.filter((result) => result.level !== "note"),
+    notes: unique.filter((result) => result.level === "note"),
     checked: checks.map(({ name }) => name),
   };
 }
 
-async function runCheck({ name, run }: Check, target: Target): Promise<readonly Finding[]> {
+async function runCheck({ name, run }: Check, target: Target): Promise<Results> {
   try {
     return await run(target);
   } catch (thrown) {
@@ -74,7 +80,7 @@ export function asFinding(check: string, thrown: unknown): Finding {
 }
 
 /** Several checks report an unreachable broker with the same message. Keep only the first. */
-function deduplicate(findings: readonly Finding[]): Finding[] {
+function deduplicate(findings: Results): Results {
   const seen = new Set<string>();
   return findings.filter(({ message }) => {
     if (seen.has(message)) return false;
@@ -83,9 +89,8 @@ function deduplicate(findings: readonly Finding[]): Finding[] {
   });
 }
 
-async function checkBinary(): Promise<readonly Finding[]> {
-  await brokerVersion(findBroker(process.env));
-  return [];
+async function checkBinary(): Promise<Results> {
+  return versionNotes(await brokerVersion(findBroker(process.env)));
 }
 
 async function checkProcesses({ state }: Target): Promise<readonly Finding[]> {
@@ -149,10 +154,11 @@ function childFindings(state: string, { name, health, failing, restarts }: Child
 }
 
 /** Checks the version, limits and disk use of every NATS server. */
-async function checkServers(target: Target): Promise<readonly Finding[]> {
+async function checkServers(target: Target): Promise<Results> {
   const { state, server } = target;
   if (!existsSync(trustPaths(state).operatorKey)) return [];
-  return serverFindings(await withConnectAdvice(target, () => runTrust(TrustCommand.Servers, { state, server })));
+  const report = await withConnectAdvice(target, () => runTrust(TrustCommand.Servers, { state, server }));
+  return [...serverFindings(report), ...serverNotes(report)];
 }
 
 const EXPIRY_WARNING_SECONDS = 7 * 86_400;

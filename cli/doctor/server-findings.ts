@@ -3,7 +3,7 @@
  * interval, or no response.
  */
 import { z } from "zod";
-import { assertBrokerVersion } from "../../shared/broker/connection/minimum-version.ts";
+import { assertBrokerVersion, compareVersions } from "../../shared/broker/connection/minimum-version.ts";
 import { type ServerLimits, serverLimitProblems } from "../../shared/grants/size-limits.ts";
 import { CotalError } from "../../shared/protocol/base/errors.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
@@ -16,6 +16,7 @@ const Servers = z.looseObject({
       maxControlLine: z.number(),
       maxPayload: z.number(),
       loginSeconds: z.number(),
+      longAckSubjects: z.boolean().default(false),
       store: z.looseObject({ used: z.number(), most: z.number(), syncSeconds: z.number() }).optional(),
     }),
   ),
@@ -26,14 +27,42 @@ type ServerStore = NonNullable<z.infer<typeof Servers>["servers"][number]["store
 /** Evaluates the trust program's report, where `gap` says why some servers are missing. Throws if it is malformed. */
 export function serverFindings(report: unknown): Finding[] {
   const { servers, gap } = Servers.parse(report);
-  const findings = servers.flatMap(({ name, version, store, ...limits }) => [
+  const findings = servers.flatMap(({ name, version, store, longAckSubjects, ...limits }) => [
     ...versionFindings(name, version),
+    ...(longAckSubjects ? [ackFormatFinding(name)] : []),
     ...diskFindings(name, store),
     ...syncFindings(name, store),
     ...limitFindings(name, limits),
   ]);
   return gap === undefined ? findings : [missingServerFinding(gap), ...findings];
 }
+
+/** Advice that is not a problem with the space, so it does not change the exit code. */
+export type Note = Pick<Finding, "check" | "message" | "next"> & { readonly level: "note" };
+
+const FIRST_FIXED_VERSION = "2.14.4";
+
+export function versionNotes(version: string): Note[] {
+  if (compareVersions(version, FIRST_FIXED_VERSION) >= 0) return [];
+  return [
+    {
+      check: "broker version",
+      level: "note",
+      message: `nats-server ${version} is older than ${FIRST_FIXED_VERSION}, which has fixes for a crash before authentication, a signing-key race and failed bucket writes`,
+      next: "upgrade the broker; for a local space, run cotal broker install and restart it",
+    },
+  ];
+}
+
+export const serverNotes = (report: unknown): Note[] =>
+  Servers.parse(report).servers.flatMap(({ version }) => versionNotes(version));
+
+const ackFormatFinding = (name: string): Finding => ({
+  check: "broker features",
+  level: "warning",
+  message: `server ${name} has js_ack_fc_v2 on, so clients other than the current SDK cannot acknowledge messages`,
+  next: "set feature_flags { js_ack_fc_v2: false } in its configuration and restart it",
+});
 
 const missingServerFinding = (gap: string): Finding => ({
   check: "broker servers",

@@ -98,7 +98,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   [
     "NATS_SERVER_BIN",
     "unset",
-    "Path to nats-server 2.12 or newer. If unset, Cotal uses the one in the npm package, then the one on `PATH`.",
+    "Path to nats-server 2.12 or newer. It overrides the [other choices](../operations/broker.md).",
   ],
 ];
 

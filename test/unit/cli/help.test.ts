@@ -8,6 +8,7 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */
 const GROUPS: Readonly<Record<string, string>> = {
   actor: "grant list narrow retire revoke rotate",
+  broker: "install show",
   channel: "purge set",
   endpoint: "assign",
   groups: "set show",
