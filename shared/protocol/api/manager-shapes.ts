@@ -34,8 +34,8 @@ export const SpawnArgs = z.strictObject({
   permits: z.strictObject({ turns: count.optional(), wallClockMs: count.optional() }).optional(),
   /** The agent is retired after more than `maxRestarts` crashes within the window. */
   supervise: z.strictObject({ maxRestarts: count.max(100).optional(), restartWindowMs: count.optional() }).optional(),
-  /** The workflow run that the agent belongs to. Only the workflow host may set it. */
-  run: z.strictObject({ id, owner: token }).optional(),
+  /** The workflow run that the agent belongs to. Only that run may set it. */
+  run: id.optional(),
   /** A label that listings return unchanged. `cotal team` uses it to find its agents. */
   team: line.optional(),
   /** The manager instance to run on. The default is the one with the most free capacity. */
@@ -174,6 +174,8 @@ export const PersonaInfo = z.object({
   agent: z.string().optional(),
   role: z.string().optional(),
   description: z.string().optional(),
+  model: z.string().optional(),
+  warnings: z.array(z.string()),
   /** Why the persona cannot be used. */
   problem: z.string().optional(),
   /** The instructions, if one persona was requested by name. */
