@@ -85,6 +85,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     epoch: 1,
   },
   "daemon-entrant": holder("delivery", "deliverydeliverydeliveryde"),
+  "credential-requester": holder("manager", "managermanagermanagermanag"),
   "connection-evictor": {
     ...holder("delivery", "deliverydeliverydeliveryde"),
     spaceAccounts: ["FRONT", "STORE", "AUTH"].map((name) => `A${name.padEnd(55, name)}`),

@@ -12,18 +12,21 @@ import { type HandlerTable, type Handlers, handlersOf } from "../../shared/serve
 import { ownerToken } from "../../shared/trust/owner.ts";
 import type { ActorAdministration, UpdatedActor } from "./plane/authority-type.ts";
 import type { ForwardingHandlers } from "./plane/forwarding.ts";
+import type { ManagedHandlers } from "./managed/commands.ts";
 
 type AuthHandlers = Handlers<typeof AUTH_CLUSTER>;
 
 export function authHandlers(
   administration: ActorAdministration,
   forwarding: ForwardingHandlers,
+  managed: ManagedHandlers,
   ownerSecret: Uint8Array,
 ): HandlerTable {
   const ownerOf = (owner: ActorGrantArgs["owner"]): string =>
     typeof owner === "string" ? owner : ownerToken(ownerSecret, owner.issuer, owner.subject);
   // This type requires a handler and a contract entry for every granted command.
   const handlers: { readonly [N in Name]: AuthHandlers[N] } = {
+    ...managed,
     [Name.ActorGrant]: async ({ owner, name, kind, ...args }) => {
       const granted = await administration.grant({
         ...args,

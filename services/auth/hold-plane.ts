@@ -23,6 +23,7 @@ import { generateLifecycleUid } from "../../shared/protocol/base/principals.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
 import { PlaneRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
 import type { HandlerTable } from "../../shared/serve/serve.ts";
+import { authLane } from "./managed/commands.ts";
 import type { ChatDeps } from "./plane/chat/dependencies.ts";
 import { type SweepEvent, createChatSweep, startChatSweep } from "./plane/chat/sweep.ts";
 import { type Claim, type ClaimState, type HolderTasks, maintainClaim } from "./plane/claim.ts";
@@ -165,7 +166,11 @@ async function serve({ scope, identity, ledger, daemonLedger, handlers }: HoldDe
   await daemonLedger.record({ ...credential, expires: credential.expires() });
   const front = await scope.connectForTask("serving", credential, RECONNECT_FOREVER);
   try {
-    const served = await serveAndRegister(scope, { me, incarnation, front }, { endpoint: EndpointName.Auth, handlers });
+    const served = await serveAndRegister(
+      scope,
+      { me, incarnation, front },
+      { endpoint: EndpointName.Auth, handlers, lane: authLane },
+    );
     const stop = async (): Promise<void> => {
       try {
         await served.stop();

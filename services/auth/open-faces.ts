@@ -15,6 +15,7 @@ import { Face } from "../../shared/protocol/endpoint/views.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { sentinelUser } from "../../shared/trust/sentinel.ts";
 import { createDevIssuer } from "./dev-issuer.ts";
+import { agentRoute } from "./edge/agent-route.ts";
 import type { Rate } from "../../shared/serve/token-buckets.ts";
 import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
@@ -191,6 +192,7 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
   const managers = managerInstances({ space, ownerSecret, idp, authority, budget });
   return [
     { method: "POST", path: ExchangePath.Exchange, guarded: true, handle: exchange },
+    agentRoute(exchange),
     { method: "POST", path: ExchangePath.ManagerInstances, guarded: true, handle: managers },
     ...chatRoutes({
       space,

@@ -22,8 +22,15 @@ import { authHandlers } from "./commands.ts";
 import { developerPrincipal } from "./dev-issuer.ts";
 import { type HoldOptions, heldScanners, holdPlane } from "./hold-plane.ts";
 import { readAuthKeys } from "./keys.ts";
+import { managedCommands } from "./managed/commands.ts";
 import { type EdgeSettings, type OpenEdge, openEdge } from "./open-edge.ts";
-import { type PlaneSettings, type PlaneSource, createChatDeps, createPlaneDeps } from "./plane-dependencies.ts";
+import {
+  type PlaneSettings,
+  type PlaneSource,
+  createChatDeps,
+  createPlaneDeps,
+  createRunDeps,
+} from "./plane-dependencies.ts";
 import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
 import { createAuthority } from "./plane/authority.ts";
 import { createChat } from "./plane/chat/chat.ts";
@@ -98,7 +105,9 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const authority = createAuthority(planeDeps);
   const chatDeps = createChatDeps(source, planeDeps, options.chat.slotsPerOwner);
   if (roles.plane) {
-    const handlers = authHandlers(authority, createForwardingHandlers(chatDeps), keys.ownerSecret);
+    const managed = managedCommands(planeDeps, createRunDeps(source, planeDeps, keys), options.onResume);
+    scope.onStop(managed.stop);
+    const handlers = authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret);
     const recordIssued = issuedRecorder(scope, ledger);
     const deps = { scope, identity, store, ledger, daemonLedger, writer, scanners, chatDeps, handlers, recordIssued };
     claim = await holdPlane(options, deps);

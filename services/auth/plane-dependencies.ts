@@ -3,12 +3,17 @@ import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../shared/broker/connection/connect.ts";
 import { ensureLifecycleDurables, ensureRoleQueue } from "../../shared/broker/consumers/lifecycle-durables.ts";
-import { frontiersOf, removeLifecycleResources } from "../../shared/broker/consumers/lifecycle-cleanup.ts";
+import {
+  frontiersOf,
+  removeLifecycleResources,
+  removeReadList,
+} from "../../shared/broker/consumers/lifecycle-cleanup.ts";
 import { parseJson } from "../../shared/protocol/base/json.ts";
 import { rowPage } from "../../shared/broker/storage/reads.ts";
 import type { Writer } from "../../shared/broker/storage/write.ts";
 import { Account } from "../../shared/grants/row.ts";
 import type { Holder } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
+import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
 import { resolveCapabilities } from "../../shared/ledger/capabilities.ts";
 import type { LedgerStore } from "../../shared/ledger/store.ts";
 import { createKeyedTaskQueue } from "../../shared/ledger/keyed-queue.ts";
@@ -21,6 +26,7 @@ import { mintUser } from "../../shared/trust/jwt.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { systemOwner } from "../../shared/trust/owner.ts";
 import type { AuthKeys } from "./keys.ts";
+import type { RunDeps } from "./managed/runs.ts";
 import type { ChatDeps } from "./plane/chat/dependencies.ts";
 import { createRemotePlane } from "./plane/forwarding.ts";
 import { connectionLiveness } from "./plane/liveness.ts";
@@ -114,6 +120,17 @@ export function createChatDeps(source: PlaneSource, deps: PlaneDeps, slotsPerOwn
   const holderPage: ChatDeps["holderPage"] = (cursor, limit) =>
     ledgerPage(source, { bucket: "auth", filter: chatKey.allHolders, cursor, limit });
   return { ...deps, slotsPerOwner, holderPage };
+}
+
+/** A run has few ledger rows and no consumers, so retiring it needs neither the scanners nor another connection. */
+export function createRunDeps({ space, store, writer, limits }: PlaneSource, deps: PlaneDeps, keys: AuthKeys): RunDeps {
+  return {
+    ...deps,
+    keys,
+    limits,
+    ledger: brokerLedgerStore(store.nc, writer, space),
+    removeResources: (principal, uid) => removeReadList(store.nc, store.nc, { space, principal, uid }),
+  };
 }
 
 async function ledgerPage(

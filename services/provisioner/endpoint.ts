@@ -18,6 +18,8 @@ import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
 import { startStateWriter } from "./checkpoints/service.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 
+const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
+
 const isOperatorCommand = (command: string): boolean => PROVISIONER_ADMIN_COMMANDS.some((name) => name === command);
 const isStateCommand = (command: string): boolean => Object.values<string>(StateCommand).includes(command);
 
@@ -25,7 +27,7 @@ const isStateCommand = (command: string): boolean => Object.values<string>(State
 export function provisionerLane(command: string): string {
   if (isOperatorCommand(command)) return "desk";
   if (isStateCommand(command)) return command;
-  return command === ProvisionerCommand.DaemonEnter ? "daemons" : "members";
+  return DAEMON_COMMANDS.includes(command) ? "daemons" : "members";
 }
 
 export async function serveProvisioner(

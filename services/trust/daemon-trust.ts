@@ -2,22 +2,22 @@
  * Creates a space's key folder for each daemon listed in `shared/trust/daemons.ts`.
  *
  * Invariants
- * 1. Each daemon gets its own signing keys, and never an account's identity key.
+ * 1. A daemon gets its own signing keys or none (`requester-trust.ts`), and never an account's identity key.
  * 2. Keys are generated once. Later runs change nothing, and reject damaged files.
  */
 import { join } from "node:path";
 import { KeyFile } from "../../shared/trust/daemon-folder.ts";
-import { type DaemonName, daemonsFor } from "../../shared/trust/daemons.ts";
+import { type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/trust/daemons.ts";
 import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/trust/folder.ts";
 import type { DaemonSpaceFile } from "../../shared/trust/space-file.ts";
 import { hasAuthTrust } from "./auth-trust.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 
-/** The daemons that a space needs. Works before its `space.json` files are written. */
-export const daemonsOfSpace = (state: string, space: string): DaemonName[] =>
-  daemonsFor(hasAuthTrust(state, space) ? "user" : "static");
+/** A space's daemons that have signing keys. Works before its `space.json` files are written. */
+export const signingDaemons = (state: string, space: string): DaemonName[] =>
+  daemonsFor(hasAuthTrust(state, space) ? "user" : "static").filter(hasSigningKeys);
 
-/** Reads or creates the files that every daemon has. Returns the public signing keys. */
+/** Reads or creates the files of a daemon with signing keys. Returns the public signing keys. */
 export function ensureKeyFolder(state: string, { space, ownerSecret }: SpaceTrust, daemon: DaemonName) {
   const path = (file: string): string => join(trustPaths(state).keys(daemon, space), file);
   const front = readOrCreateKey(path(KeyFile.FrontSigner), "account").publicKey;

@@ -22,7 +22,7 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { daemonsOfSpace, ensureKeyFolder, publishKeyFolders } from "./daemon-trust.ts";
+import { signingDaemons, ensureKeyFolder, publishKeyFolders } from "./daemon-trust.ts";
 import { CotalError, ErrorCode, badRequest, toCotalError } from "../../shared/protocol/base/errors.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { USER_NKEY } from "../../shared/protocol/base/grammar.ts";
@@ -42,6 +42,7 @@ import {
   mintBackupCredential,
 } from "./backup-credentials.ts";
 import { withTrustLock } from "./lock.ts";
+import { ensureRequesterCredentials } from "./requester-trust.ts";
 import { finishRotation, rotateSigners, rotatingSigners } from "./rotation.ts";
 import { sweepTrust } from "./sweep.ts";
 import {
@@ -135,6 +136,7 @@ async function space(options: Options): Promise<object> {
     await pushSpace(stateDir, name, connection);
     await ensureOperatorCredential(stateDir, spaceTrust, auth, now);
     await ensureSystemCredentials(stateDir, spaceTrust, trust, auth, now);
+    await ensureRequesterCredentials(stateDir, spaceTrust, auth, now);
     if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
     publishKeyFolders(stateDir, spaceTrust, auth);
     publishSpace(stateDir, spaceTrust, auth);
@@ -156,6 +158,7 @@ async function rotate(options: Options): Promise<object> {
     for (const path of [operatorCreds(name), sentinel(name)]) rmSync(path, { force: true });
     await ensureOperatorCredential(stateDir, spaceTrust, auth, now);
     await ensureSystemCredentials(stateDir, spaceTrust, trust, auth, now);
+    await ensureRequesterCredentials(stateDir, spaceTrust, auth, now);
     if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
     return { kind: "rotated", space: name, keys };
   });
@@ -314,7 +317,7 @@ async function pushSpace(stateDir: string, name: string, connection: Parameters<
 
 /** Creates missing key folders. Returns the keys that the accounts must accept besides the provisioner's. */
 function ensureSigners(stateDir: string, trust: SpaceTrust) {
-  const daemons = daemonsOfSpace(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
+  const daemons = signingDaemons(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
   const current = daemons.map((daemon) => ensureKeyFolder(stateDir, trust, daemon));
   const rotating = rotatingSigners(stateDir, trust.space);
   const all = (account: "front" | "store") => [...current.map((signers) => signers[account]), ...rotating[account]];

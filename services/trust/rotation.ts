@@ -14,7 +14,7 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { daemonsOfSpace } from "./daemon-trust.ts";
+import { signingDaemons } from "./daemon-trust.ts";
 import { KeyFile } from "../../shared/trust/daemon-folder.ts";
 import { AuthFile, formerKeyFile as formerOf, nextKeyFile } from "../../shared/trust/auth-folder.ts";
 import { MAX_BEARER_SECONDS, formerBearer, newBearerJwk } from "../../shared/trust/bearer.ts";
@@ -37,7 +37,7 @@ const formerPath = (state: string, space: string): string =>
   join(trustPaths(state).spaceTrust(space), "former-signers.json");
 
 function signersOf(state: string, space: string): Signer[] {
-  return daemonsOfSpace(state, space).flatMap((daemon): Signer[] => {
+  return signingDaemons(state, space).flatMap((daemon): Signer[] => {
     const folder = trustPaths(state).keys(daemon, space);
     return [
       ...(daemon === "auth" ? [{ account: "auth" as const, path: join(folder, AuthFile.AuthSigner) }] : []),

@@ -23,6 +23,7 @@ export const ProvisionerCommand = {
   Register: "register",
   EndpointAssign: "endpoint-assign",
   CallerView: "caller-view",
+  DaemonCredential: "daemon-credential",
   DaemonEnter: "daemon-enter",
 } as const;
 export type ProvisionerCommand = (typeof ProvisionerCommand)[keyof typeof ProvisionerCommand];
@@ -40,6 +41,14 @@ export const AuthCommand = {
   Serving: "serving",
   Enrol: "enrol",
   ChatOpen: "chat-open",
+  DaemonCredential: "daemon-credential",
+  AgentEnrol: "agent-enrol",
+  AgentResume: "agent-resume",
+  AgentTakeover: "agent-takeover",
+  AgentRetire: "agent-retire",
+  RunAdmit: "run-admit",
+  RunLogin: "run-login",
+  RunRetire: "run-retire",
 } as const;
 export type AuthCommand = (typeof AuthCommand)[keyof typeof AuthCommand];
 
@@ -105,10 +114,7 @@ export const MEMBER_COMMANDS: readonly DeliveryCommand[] = [
   DeliveryCommand.DurableList,
 ];
 
-/**
- * Used by agents to read the delivery status of their inbox and sent messages. One command covers both because each
- * grant counts against the 16 KiB credential limit.
- */
+/** Used by agents to read the delivery status of their inbox and sent messages. */
 export const DELIVERY_STATUS_COMMANDS: readonly DeliveryCommand[] = [DeliveryCommand.Proof];
 
 /** Used by the operator to inspect pending messages and member groups. */
@@ -180,10 +186,7 @@ export const SERVE_COMMANDS: readonly string[] = [
   StateCommand.Record,
 ];
 
-/**
- * Administrative commands. The provisioner serves them on a second connection because the grants for all its commands
- * would exceed the 16 KiB credential limit.
- */
+/** Administrative commands. The provisioner serves them on a second connection. */
 export const PROVISIONER_ADMIN_COMMANDS: readonly ProvisionerCommand[] = [
   ProvisionerCommand.Mint,
   ProvisionerCommand.Deprovision,

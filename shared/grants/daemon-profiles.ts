@@ -234,6 +234,7 @@ const AUTH_FAMILIES = [
   "stage",
   "actor",
   "natkey",
+  "rungrant",
   ...SOURCE_FAMILIES,
   ...SERVING_FAMILIES,
   ...CHAT_FAMILIES,

@@ -6,6 +6,7 @@
  * 2. A profile without an implementation is `unbuilt` and cannot be minted.
  */
 import { type ObserverScope, membershipObserverRows, membershipRwRows } from "./feed-profiles.ts";
+import { credentialRequesterRows } from "./identity-grants.ts";
 import { Account, type Row } from "./row.ts";
 import {
   type AgentScope,
@@ -276,6 +277,14 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
     rows: daemonBootstrapRows,
+  }),
+  "credential-requester": built<HolderScope>({
+    summary: "lets a daemon without signing keys request its own short-lived credentials",
+    accounts: [Front],
+    trusted: true,
+    // It stands in for a signing key, so it must outlast any downtime. A key rotation replaces it.
+    lifeSeconds: 3650 * DAY,
+    rows: credentialRequesterRows,
   }),
   "connection-evictor": built<EvictorScope>({
     summary: "lists the connections of one space and closes those of a revoked principal",

@@ -2,6 +2,7 @@
  * Asks the delivery service to enforce a revocation, by closing connections or removing stored copies (§13.1).
  * In each function, `getCall()` returns `undefined` until this service has connected.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { PrincipalConnections } from "../broker/cluster/principal-connections.ts";
 import { DeliveryCommand } from "../grants/commands.ts";
 import { CotalError, ErrorCode } from "../protocol/base/errors.ts";
@@ -9,6 +10,7 @@ import type { Principal } from "../protocol/base/principals.ts";
 import {
   AclSweptAnswer,
   CONNECTION_CHECK_DEADLINE_MS,
+  MAX_PRINCIPALS_PER_REQUEST,
   type PrincipalVerdict,
   PrincipalsAnswer,
   ACL_SWEEP_WAIT_MS,
@@ -20,9 +22,9 @@ type ConnectionsOf = (principal: Principal) => Promise<PrincipalConnections>;
 
 /** For a principal that may reconnect: closes its current connections, and returns true if none of those survived. */
 export function disconnectViaDelivery(getCall: () => Call | undefined): (principal: Principal) => Promise<boolean> {
+  const evict = createEvictor(getCall);
   return async (principal) => {
-    const send = getCall();
-    const verdict = send === undefined ? undefined : await requestEviction(send, principal);
+    const verdict = await evict(principal);
     return verdict?.state === "gone" || verdict?.survived === 0;
   };
 }
@@ -50,9 +52,9 @@ export function checkSweptViaDelivery(
  * definite answer, the caller's own `scan` decides.
  */
 export function evictViaDelivery(getCall: () => Call | undefined, scan: ConnectionsOf): ConnectionsOf {
+  const evict = createEvictor(getCall);
   return async (principal) => {
-    const send = getCall();
-    const verdict = send === undefined ? undefined : await requestEviction(send, principal);
+    const verdict = await evict(principal);
     if (verdict?.state === "gone") return { kind: "none" };
     if (verdict?.state === "live") return { kind: "some", count: Math.max(1, verdict.found - verdict.closed) };
     const scanned = await scan(principal);
@@ -66,15 +68,42 @@ const INCONCLUSIVE = {
   next: "start every server of the broker and retry; the operation resumes where it stopped",
 } as const;
 
-async function requestEviction(call: Call, { owner, actor }: Principal): Promise<PrincipalVerdict | undefined> {
+/** Every request makes the delivery service scan all connections, so beyond this many, principals share a request. */
+const MAX_SINGLE_REQUESTS = 4;
+const BATCH_DELAY_MS = 500;
+
+function createEvictor(getCall: () => Call | undefined): (who: Principal) => Promise<PrincipalVerdict | undefined> {
+  let singleRequests = 0;
+  let batch: { readonly principals: Principal[]; readonly verdicts: Promise<PrincipalVerdict[]> } | undefined;
+  const send = (who: Principal): Promise<PrincipalVerdict[]> => {
+    if (singleRequests < MAX_SINGLE_REQUESTS) {
+      singleRequests += 1;
+      return requestEviction(getCall(), [who]).finally(() => (singleRequests -= 1));
+    }
+    if (batch === undefined || batch.principals.length === MAX_PRINCIPALS_PER_REQUEST) {
+      const principals: Principal[] = [];
+      const verdicts = sleep(BATCH_DELAY_MS).then(() => {
+        if (batch?.principals === principals) batch = undefined;
+        return requestEviction(getCall(), principals);
+      });
+      batch = { principals, verdicts };
+    }
+    batch.principals.push(who);
+    return batch.verdicts;
+  };
+  return async ({ owner, actor }) =>
+    (await send({ owner, actor })).find((verdict) => verdict.owner === owner && verdict.actor === actor);
+}
+
+/** Returns no verdicts if the delivery service does not answer. */
+async function requestEviction(call: Call | undefined, principals: readonly Principal[]): Promise<PrincipalVerdict[]> {
+  if (call === undefined) return [];
   try {
-    const args = { principals: [{ owner, actor }] };
     const options = { deadlineMs: CONNECTION_CHECK_DEADLINE_MS };
-    const { data } = await call(EndpointName.Delivery, DeliveryCommand.EvictPrincipals, args, options);
-    const [verdict] = PrincipalsAnswer.parse(data).principals;
-    return verdict?.owner === owner && verdict.actor === actor ? verdict : undefined;
+    const { data } = await call(EndpointName.Delivery, DeliveryCommand.EvictPrincipals, { principals }, options);
+    return PrincipalsAnswer.parse(data).principals;
   } catch (thrown) {
-    if (thrown instanceof CotalError) return undefined;
+    if (thrown instanceof CotalError) return [];
     throw thrown;
   }
 }

@@ -7,17 +7,17 @@
 import { randomBytes } from "node:crypto";
 import type { ConnectOptions, Connection } from "../broker/connection/connect.ts";
 import { takeInstance } from "../broker/leases/instance.ts";
-import type { ServeScope } from "../grants/daemon-profiles.ts";
-import type { BuiltProfile, ScopeOf } from "../grants/matrix.ts";
 import type { Holder } from "../ledger/lifecycle/daemon-lifecycle.ts";
 import { inboxPrefix } from "../protocol/base/broker-subjects.ts";
 import { OPEN_OWNER, dotForm, generateLifecycleUid, generateNonce, principal } from "../protocol/base/principals.ts";
 import type { Incarnation } from "../protocol/endpoint/grammar.ts";
+import type { InstanceProfile } from "../trust/daemons.ts";
 import type { DaemonSpaceFile } from "../trust/space-file.ts";
 import { oneShotCalls } from "./calls.ts";
 import { createIdentity } from "./identity.ts";
 import type { DaemonKeys } from "./keys.ts";
 import { remoteLedger } from "./ledger.ts";
+import { createRequester } from "./request-credential.ts";
 import type { SpaceScope } from "./scope.ts";
 
 export type ServiceInstance = {
@@ -25,9 +25,6 @@ export type ServiceInstance = {
   readonly incarnation: Incarnation;
   readonly front: Connection;
 };
-
-/** A profile that needs at most an instance ID and an epoch. */
-type InstanceProfile = { [Name in BuiltProfile]: ServeScope extends ScopeOf<Name> ? Name : never }[BuiltProfile];
 
 /** Joins an authenticated space, using `profile` for both connections. */
 export async function joinSpace(
@@ -45,6 +42,27 @@ export async function joinSpace(
   const { incarnation, peers } = await leaseInstance(scope, store, me, epoch);
   const front = await scope.connect("front", await credential(profile, identity.front, incarnation), onFrontStatus);
   return { identity, ledger, me, incarnation, peers, front, store };
+}
+
+type JoinOptions = {
+  /** An ID that the caller stores and locks itself. No lease is taken, and `peers` is 1. */
+  readonly instanceId?: string;
+  readonly onFrontStatus?: ConnectOptions["onStatus"];
+};
+
+/** Like `joinSpace`, for a daemon whose row in the table of daemons has `issuedProfiles`. */
+export async function joinWithoutKeys(scope: SpaceScope, profile: InstanceProfile, options: JoinOptions = {}) {
+  const { instanceId, onFrontStatus } = options;
+  const { me, mode, credential } = createRequester(scope);
+  const { epoch, ...storeLogin } = await credential({ profile, account: "store", instanceId: instanceId ?? me.uid });
+  const store = await scope.connect("store", storeLogin);
+  const { incarnation, peers } =
+    instanceId === undefined
+      ? await leaseInstance(scope, store, me, epoch)
+      : { incarnation: { instanceId, epoch }, peers: 1 };
+  const frontLogin = await credential({ profile, account: "front", ...incarnation });
+  const front = await scope.connect("front", frontLogin, onFrontStatus);
+  return { me, mode, credential, incarnation, peers, front, store };
 }
 
 /** Joins an open space. It has one account and no ledger, so each call creates a new instance. */

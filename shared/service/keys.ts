@@ -1,10 +1,12 @@
-/** Loads the keys that every daemon has. They are read again each time a space is opened. */
+/** Loads a daemon's keys. They are read again each time a space is opened. */
 import type { z } from "zod";
 import { ErrorCode, notExecuted } from "../protocol/base/errors.ts";
-import { KeyFile, type KeyFolder, parseSecret, parseUid } from "../trust/daemon-folder.ts";
+import { KeyFile, type KeyFolder, REQUESTER_FILE, parseSecret, parseUid } from "../trust/daemon-folder.ts";
 import { daemonVariable } from "../trust/daemons.ts";
 import { ProvisionerFile } from "../trust/folder.ts";
 import { type SigningKey, keyFromSeed } from "../trust/keys.ts";
+import { type Credential, parseCreds } from "../trust/creds.ts";
+import { DaemonSpaceFile } from "../trust/space-file.ts";
 
 type Accounts = { readonly space?: string; readonly front: string; readonly store: string };
 
@@ -19,6 +21,29 @@ export type DaemonKeys<File = Accounts> = {
 
 /** Throws `failed-precondition` if a file is missing or invalid, or if the folder belongs to another space. */
 export function readDaemonKeys<File extends Accounts>(folder: KeyFolder, schema: z.ZodType<File>): DaemonKeys<File> {
+  const { read } = folder;
+  return {
+    file: readSpaceFile(folder, schema),
+    frontSigner: read(KeyFile.FrontSigner, keyFromSeed),
+    storeSigner: read(KeyFile.StoreSigner, keyFromSeed),
+    ownerSecret: read(KeyFile.OwnerSecret, parseSecret),
+    uid: read(KeyFile.Uid, parseUid),
+  };
+}
+
+/** The fields of a mint request that select an account. */
+export const signerFor = (keys: DaemonKeys, account: "front" | "store") => ({
+  account,
+  accountKey: keys.file[account],
+  signer: account === "front" ? keys.frontSigner : keys.storeSigner,
+});
+
+/** For a daemon without signing keys. Throws like `readDaemonKeys`. */
+export function readRequesterKeys(folder: KeyFolder): { file: DaemonSpaceFile; requester: Credential } {
+  return { file: readSpaceFile(folder, DaemonSpaceFile), requester: folder.read(REQUESTER_FILE, parseCreds) };
+}
+
+function readSpaceFile<File extends Accounts>(folder: KeyFolder, schema: z.ZodType<File>): File {
   const { daemon, space, path, read, readOptional } = folder;
   const file = read(KeyFile.Space, (content) => schema.parse(JSON.parse(content)));
   // The provisioner has the space's name in a separate file, which older folders lack until the trust program runs.
@@ -30,11 +55,5 @@ export function readDaemonKeys<File extends Accounts>(folder: KeyFolder, schema:
       `set ${daemonVariable(daemon, "KEYS")} to this space's key folder`,
     );
   }
-  return {
-    file,
-    frontSigner: read(KeyFile.FrontSigner, keyFromSeed),
-    storeSigner: read(KeyFile.StoreSigner, keyFromSeed),
-    ownerSecret: read(KeyFile.OwnerSecret, parseSecret),
-    uid: read(KeyFile.Uid, parseUid),
-  };
+  return file;
 }

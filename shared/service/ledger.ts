@@ -21,14 +21,20 @@ import { type SigningKey, newKey } from "../trust/keys.ts";
 import type { OneShotCall } from "./calls.ts";
 import { type DaemonLedger, type Identity, type LedgerEntry, type ProfileArgs, nowSeconds } from "./identity.ts";
 import type { Reconnect, SpaceScope } from "./scope.ts";
-import { isUnreachable, waitFor } from "./wait.ts";
+import { type Wait, isUnreachable, waitFor } from "./wait.ts";
 
 const DEADLINE_MS = 5_000;
 
-const WRITERS = {
+export const LEDGER_WRITERS = {
   user: { endpoint: EndpointName.Auth, command: AuthCommand.DaemonEnter },
   static: { endpoint: EndpointName.Provisioner, command: ProvisionerCommand.DaemonEnter },
 } as const;
+
+export const ledgerWriterWait = (mode: keyof typeof LEDGER_WRITERS): Wait => ({
+  problem: `the ${DAEMONS[LEDGER_WRITERS[mode].endpoint].title} of this space does not answer`,
+  next: "start it, because it writes the ledger; this is retried automatically",
+  retryIf: isUnreachable,
+});
 
 /**
  * Writes the ledger directly, for the daemon that is the ledger writer. That daemon has two identities: `me` is its
@@ -50,8 +56,8 @@ export function localLedger(store: LedgerStore, me: Holder, writer: Holder): Dae
 }
 
 /** Records credentials by calling the ledger writer. `begin` waits for it to start, and returns our new epoch. */
-export function remoteLedger(scope: SpaceScope, mode: keyof typeof WRITERS, call: OneShotCall): DaemonLedger {
-  const { endpoint, command } = WRITERS[mode];
+export function remoteLedger(scope: SpaceScope, mode: keyof typeof LEDGER_WRITERS, call: OneShotCall): DaemonLedger {
+  const { endpoint, command } = LEDGER_WRITERS[mode];
   const { title } = DAEMONS[endpoint];
   const request = async (begin: boolean, entries: readonly LedgerEntry[]) => {
     const credentials = entries.map(({ userKey, expires }) => ({ credentialId: userKey, expires }));
@@ -60,9 +66,7 @@ export function remoteLedger(scope: SpaceScope, mode: keyof typeof WRITERS, call
   return {
     record: async (entry) => void (await request(false, [entry])),
     begin: async (entries) => {
-      const problem = `the ${title} of this space does not answer`;
-      const next = "start it, because it writes the ledger; this is retried automatically";
-      const { epoch } = await waitFor(scope, { problem, next, retryIf: isUnreachable }, () => request(true, entries));
+      const { epoch } = await waitFor(scope, ledgerWriterWait(mode), () => request(true, entries));
       if (epoch !== undefined) return epoch;
       throw new CotalError(ErrorCode.Internal, `the ${title} returned no epoch`, { next: "check its version" });
     },

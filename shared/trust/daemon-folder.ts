@@ -9,7 +9,7 @@ import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
 import { LIFECYCLE_UID, SPACE_TOKEN } from "../protocol/base/grammar.ts";
 import { DAEMONS, type DaemonName, daemonVariable } from "./daemons.ts";
 
-/** The files in every daemon's key folder. */
+/** The files in the key folder of a daemon with signing keys. */
 export const KeyFile = {
   /** Signing keys of the front and store accounts. Each daemon has its own, so that they can be withdrawn separately. */
   FrontSigner: "front-signer.nk",
@@ -19,6 +19,9 @@ export const KeyFile = {
   /** The space's accounts. Written last, so it marks the folder as complete. */
   Space: "space.json",
 } as const;
+
+/** Replaces the signing keys and the owner secret in the folder of a daemon that requests its credentials. */
+export const REQUESTER_FILE = "requester.creds";
 
 /** Additional files of the daemons that can write the ledger. */
 export const LedgerFile = {

@@ -2,7 +2,12 @@
  * The table of daemons. It drives the launcher, key folders, common settings and generated docs, and a test checks the
  * deploy files against it. Permissions and lists of allowed callers are deliberately not derived from it.
  */
+import type { ServeScope } from "../grants/daemon-profiles.ts";
+import type { BuiltProfile, ScopeOf } from "../grants/matrix.ts";
 import type { AuthMode } from "../protocol/chat/space-settings.ts";
+
+/** A profile that needs at most an instance ID and an epoch. */
+export type InstanceProfile = { [Name in BuiltProfile]: ServeScope extends ScopeOf<Name> ? Name : never }[BuiltProfile];
 
 export type DaemonSpec = {
   /** Its name in messages, after "the". */
@@ -15,6 +20,8 @@ export type DaemonSpec = {
   readonly semiSpaceMib: number;
   /** The services of `docker-compose.yml` that run it. */
   readonly containers: readonly string[];
+  /** If set, the daemon gets no signing keys. It can request credentials with these profiles only. */
+  readonly issuedProfiles?: readonly InstanceProfile[];
 };
 
 const TABLE = {
@@ -53,6 +60,8 @@ export const OPTIONAL_DAEMONS: readonly string[] = ["manager", "workflow", "serv
 
 export const daemonsFor = (mode: AuthMode, without: readonly string[] = []): DaemonName[] =>
   DAEMON_NAMES.filter((name) => DAEMONS[name].modes.includes(mode) && !without.includes(name));
+
+export const hasSigningKeys = (name: DaemonName): boolean => DAEMONS[name].issuedProfiles === undefined;
 
 /** The name of one of a daemon's own settings, such as `COTAL_AUTH_KEYS`. */
 export const daemonVariable = (name: DaemonName, suffix: string): `COTAL_${string}` =>

@@ -109,6 +109,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "registrar":
     case "daemon-entrant":
     case "state-writer":
+    case "credential-requester":
     case "store-upgrader":
     case "membership-rw":
     case "backup-reader":

@@ -61,9 +61,10 @@ const AgentBody = z.strictObject({
 
 type Body = z.infer<typeof PersonBody> | z.infer<typeof AgentBody>;
 
+export const isAgentRequest = (body: unknown): boolean => typeof body === "object" && body !== null && "secret" in body;
+
 export function parseExchange(body: unknown, space: string): ParsedExchange | InvalidExchange {
-  const isAgent = typeof body === "object" && body !== null && "secret" in body;
-  const parsed = (isAgent ? AgentBody : PersonBody).safeParse(body);
+  const parsed = (isAgentRequest(body) ? AgentBody : PersonBody).safeParse(body);
   if (!parsed.success) {
     return parsed.error.issues.some(({ code }) => code === "unrecognized_keys") ? UNKNOWN_FIELD : MALFORMED;
   }

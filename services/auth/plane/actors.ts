@@ -41,7 +41,9 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
   };
   return {
     grant: async (grant) => {
-      const { actor, narrowed } = await writeAsPlaneHolder(() => grantOnce(deps, grant));
+      const { actor, narrowed } = await writeAsPlaneHolder(async () =>
+        grantOnce(deps, grant, await readActor(deps.ledger, principal(grant.owner, grant.actor))),
+      );
       return narrowed === undefined ? actor : { ...actor, narrowing: await enforceNarrowing(deps, narrowed) };
     },
     narrow: async (who, lists) => {
@@ -98,7 +100,8 @@ async function list(
 /** `narrowed` is set if the new grant removed a permission. */
 type GrantResult = { readonly actor: ActorRow; readonly narrowed: NarrowedAcl | undefined };
 
-async function grantOnce(deps: PlaneDeps, grant: Grant): Promise<GrantResult> {
+/** Throws `conflict` if the actor row is no longer `found`. */
+export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorRow> | undefined): Promise<GrantResult> {
   const who = principal(grant.owner, grant.actor);
   if (!DERIVED_OWNER_TOKEN.test(who.owner) || deps.isReservedOwner(who.owner)) {
     throw badRequest(`${who.owner} is not a user's owner token`, "use the owner token that cotal whoami shows");
@@ -117,7 +120,6 @@ async function grantOnce(deps: PlaneDeps, grant: Grant): Promise<GrantResult> {
       "remove it from the agent's capabilities",
     );
   }
-  const found = await readActor(deps.ledger, who);
   const existing = found?.value.state === "active" ? found.value : undefined;
   if (existing !== undefined && existing.kind !== grant.kind) {
     throw notExecuted(
@@ -225,7 +227,7 @@ async function revokeOnce(deps: PlaneDeps, who: Principal): Promise<NarrowedAcl>
 }
 
 /** Revokes the grant only if it still has this UID, so that a late request cannot revoke a successor (§13.1). */
-async function revokeIfCurrent(deps: PlaneDeps, who: Principal, uid: string): Promise<void> {
+export async function revokeIfCurrent(deps: PlaneDeps, who: Principal, uid: string): Promise<void> {
   const found = await readActor(deps.ledger, who);
   if (found === undefined) throw actorNotFound(who);
   if (found.value.lifecycleUid === uid && found.value.state === "active") await revokeOnce(deps, who);

@@ -11,16 +11,18 @@
  * 4. An owner's new actors are created one at a time, so concurrent requests cannot exceed the limit.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
 import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { type Row, createOrRead, readRow } from "../../../shared/ledger/store.ts";
+import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow } from "../../../shared/ledger/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
 import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
 import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { AclRow, GateRow, HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
 import { aclOf, narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
@@ -171,9 +173,9 @@ const invalidAgentSecret = (): CotalError =>
     "use the secret that was given to the agent's manager",
   );
 
-/** Rejects reserved names, which could collide with the lifecycle of a chat session or service. */
+/** Rejects reserved names, which could collide with the lifecycle of a chat session, service or run. */
 export function assertNotReservedName({ actor }: Principal): void {
-  if (!RESERVED_PREFIXES.some((prefix) => actor.startsWith(prefix))) return;
+  if (!isRunActor(actor) && !RESERVED_PREFIXES.some((prefix) => actor.startsWith(prefix))) return;
   throw notExecuted(ErrorCode.PermissionDenied, `${actor} is a reserved name`, "choose another name");
 }
 
@@ -186,11 +188,11 @@ async function createActorRow(deps: PlaneDeps, who: Principal, signIn: Forwarded
   }
   assertNotReservedName(who);
   await assertHoldsPlane(deps);
-  const existing = await ledger.keys("auth", actorKey.actorsOf(who.owner));
-  if (existing.length >= actorsPerOwner) {
+  const existing = await countActors(deps, who.owner);
+  if (existing >= actorsPerOwner) {
     throw notExecuted(
       ErrorCode.ResourceExhausted,
-      `this user already has ${existing.length} actors; the limit is ${actorsPerOwner}`,
+      `this user already has ${existing} actors; the limit is ${actorsPerOwner}`,
       "use an existing actor: cotal actor list",
     );
   }
@@ -207,6 +209,14 @@ async function createActorRow(deps: PlaneDeps, who: Principal, signIn: Forwarded
   await deps.assertPermissionsFitJwt(row);
   const revision = await ledger.create("auth", actorKey.actor(who), row);
   return { value: row, revision };
+}
+
+/** Counts an owner's actors, except spawned agents, which the managers limit. Exact only at or above the limit. */
+async function countActors({ ledger, actorsPerOwner }: PlaneDeps, owner: string): Promise<number> {
+  const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
+  if (keys.length < actorsPerOwner) return keys.length;
+  const rows = await mapConcurrent(keys, LEDGER_CONCURRENCY, (key) => readRow(ledger, "auth", key, ActorRow));
+  return rows.filter((row) => row?.value.kind !== "managed" || row.value.parent === undefined).length;
 }
 
 /** Activates the lifecycle, or resumes an interrupted activation. */

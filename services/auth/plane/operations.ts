@@ -89,12 +89,11 @@ export async function resumeRetirements(
     for (let cursor: number | undefined; ;) {
       const page = await readPage(deps, cursor);
       for (const key of page.unreadable) onEvent({ kind: "unreadable", key });
-      for (const gate of page.held) {
-        if (stopping.aborted) return true;
-        // Only retirements are resumed here. Activations and takeovers resume when their callers retry.
-        if (gate.opId === managedRetirementOpId(gate.lifecycleUid))
-          workRemains = !(await tryResume(deps, gate, onEvent)) || workRemains;
-      }
+      // Only retirements are resumed here. Activations and takeovers resume when their callers retry.
+      const retirements = page.held.filter((gate) => gate.opId === managedRetirementOpId(gate.lifecycleUid));
+      if (stopping.aborted) return true;
+      const finished = await Promise.all(retirements.map((gate) => tryResume(deps, gate, onEvent)));
+      workRemains ||= finished.includes(false);
       if (page.cursor === undefined) break;
       ({ cursor } = page);
     }

@@ -5,10 +5,11 @@
 import { ProvisionerCommand as Name } from "../../../shared/grants/commands.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/protocol/api/provisioner-contract.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../../shared/serve/serve.ts";
+import { issueDaemonCredential } from "../../../shared/service/issue-credential.ts";
 import { callerView } from "./caller-view.ts";
 import { channelSet } from "./channels.ts";
 import { check } from "../check/check.ts";
-import type { SpaceContext } from "../context.ts";
+import { type SpaceContext, staticAuthority } from "../context.ts";
 import { daemonEnter } from "./daemon-enter.ts";
 import { deprovision, deprovisionComplete } from "./deprovision.ts";
 import { groupsSet, readCurrentSettings } from "./groups.ts";
@@ -37,6 +38,8 @@ export function provisionerHandlers(context: SpaceContext, instanceId: string): 
     [Name.Check]: singleFlight(() => check(context)),
     [Name.CallerView]: (args, { caller }) => callerView(context, caller, args),
     [Name.Register]: (args, { caller }) => register(context, caller, args),
+    [Name.DaemonCredential]: (args, { caller }) =>
+      issueDaemonCredential({ ...staticAuthority(context), space: context.space }, caller, args),
     [Name.DaemonEnter]: (args, { caller }) => daemonEnter(context, caller, args),
     [Name.EndpointAssign]: (args, { caller }) => endpointAssign(context, caller, args),
   };

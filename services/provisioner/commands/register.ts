@@ -6,7 +6,7 @@
 import type { z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
 import { samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
 import { isInstanceOf } from "../../../shared/protocol/endpoint/instances.ts";
 import { isBuiltinEndpoint } from "../../../shared/protocol/api/builtin-contracts.ts";
 import type {
@@ -30,7 +30,9 @@ async function registerDaemon(
   { endpoint, instanceId, epoch, state }: z.infer<typeof BuiltinRegisterArgs>,
 ): Promise<RegisterAnswer> {
   const daemon = isBuiltinEndpoint(endpoint) ? context.daemon(endpoint) : undefined;
-  const isOwnInstance = daemon !== undefined && samePrincipal(daemon, principal) && isInstanceOf(uid, instanceId);
+  // A manager stores its own ID next to its agents. Other daemons lease one that derives from their UID.
+  const isValidId = endpoint === EndpointName.Manager || isInstanceOf(uid, instanceId);
+  const isOwnInstance = daemon !== undefined && samePrincipal(daemon, principal) && isValidId;
   if (!isBuiltinEndpoint(endpoint) || !isOwnInstance) {
     throw new CotalError(ErrorCode.PermissionDenied, `this caller is not the daemon that serves ${endpoint} here`, {
       outcome: Outcome.NotExecuted,

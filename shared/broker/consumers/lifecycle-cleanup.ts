@@ -23,15 +23,21 @@ export async function removeLifecycleResources(
   { effect }: Pick<Writer, "effect">,
   { space, principal, uid }: RetiredLifecycle,
 ): Promise<void> {
-  const { dm, dlv, bucket } = spaceNames(space);
+  const { dm, dlv } = spaceNames(space);
   // Delete the read list first. While it exists, the repair that follows a stream rollback may recreate a durable.
-  await effect(() => removeRow(store, cleaner, bucket.acl, ledgerKey.acl(principal, uid)));
+  await effect(() => removeReadList(store, cleaner, { space, principal, uid }));
   await effect(() => deleteConsumer(cleaner, dm, dmDurable(principal, uid)));
   await effect(() => deleteConsumer(cleaner, dlv, dlvDurable(principal, uid)));
 }
 
 /** Writes a delete marker by compare-and-set, unless the row is already deleted. */
-async function removeRow(store: NatsConnection, cleaner: NatsConnection, bucket: string, key: string): Promise<void> {
+export async function removeReadList(
+  store: NatsConnection,
+  cleaner: NatsConnection,
+  { space, principal, uid }: RetiredLifecycle,
+): Promise<void> {
+  const bucket = spaceNames(space).bucket.acl;
+  const key = ledgerKey.acl(principal, uid);
   const stream = bucketStream(bucket);
   const entry = await leaderLast(store, stream, kvKey(bucket, key));
   if (entry === undefined || isKvTombstone(entry.headers)) return;

@@ -1,6 +1,7 @@
 /** Contract of the `auth` endpoint: actor management, and ledger writes on behalf of other daemons. */
 import { defineCluster } from "../contract/declare.ts";
 import * as shape from "./auth-shapes.ts";
+import * as identity from "./identity-shapes.ts";
 
 // An `ephemeral` command is plain request-reply: the request is not stored.
 const read = { class: "ephemeral", effect: "read" } as const;
@@ -21,5 +22,18 @@ export const AUTH_CLUSTER = defineCluster({
     { name: "serving", ...write, input: shape.ServingArgs, output: shape.ServingAnswer },
     { name: "enrol", ...write, input: shape.EnrolArgs, output: shape.EnrolAnswer },
     { name: "chat-open", ...write, input: shape.ChatOpenArgs, output: shape.ChatOpenAnswer },
+    {
+      name: "daemon-credential",
+      ...write,
+      input: identity.DaemonCredentialArgs,
+      output: identity.DaemonCredentialAnswer,
+    },
+    { name: "agent-enrol", ...write, input: identity.AgentEnrolArgs, output: identity.EnrolledAgent },
+    { name: "agent-resume", ...write, input: identity.AgentRef, output: identity.EnrolledAgent },
+    { name: "agent-takeover", ...write, input: identity.AgentRef, output: shape.TakeoverLifecycleAnswer },
+    { name: "agent-retire", ...write, input: identity.AgentRef, output: identity.Retired },
+    { name: "run-admit", ...write, input: identity.RunAdmitArgs, output: identity.AdmittedRun },
+    { name: "run-login", ...write, input: identity.RunLoginArgs, output: identity.RunLoginAnswer },
+    { name: "run-retire", ...write, input: identity.RunRef, output: identity.Retired },
   ],
 });

@@ -14,7 +14,7 @@ const membership = z.string().refine(isMembershipPattern, "expected a channel, o
 
 const MAX_MESSAGE_ID_LENGTH = 4096;
 
-const MAX_PRINCIPALS_PER_REQUEST = 64;
+export const MAX_PRINCIPALS_PER_REQUEST = 64;
 
 /** Minimum deadline for a connection check, which first waits for logins in progress to finish or time out. */
 export const CONNECTION_CHECK_DEADLINE_MS = 15_000;

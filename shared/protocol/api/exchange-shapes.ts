@@ -21,6 +21,9 @@ export const ExchangePath = {
   RetireLifecycle: "/retire-lifecycle",
 } as const;
 
+/** Under this prefix, `ExchangePath.Exchange` accepts only an agent's secret and needs no access secret. */
+export const AGENT_PATH_PREFIX = "/agent";
+
 /** A JWT or JWS in compact form: three base64url segments. */
 const COMPACT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+$/;
 const MAX_TOKEN = 16 * 1024;

@@ -1,6 +1,7 @@
 /** Contract of the `provisioner` endpoint. `shared/grants` defines who may call each command. */
 import { defineCluster } from "../contract/declare.ts";
 import { DaemonEnterAnswer, DaemonEnterArgs } from "./auth-shapes.ts";
+import { DaemonCredentialAnswer, DaemonCredentialArgs } from "./identity-shapes.ts";
 import * as view from "./caller-view-shapes.ts";
 import * as shape from "./provisioner-shapes.ts";
 
@@ -26,6 +27,7 @@ export const PROVISIONER_CLUSTER = defineCluster({
     { name: "check", ...read, input: shape.NoArgs, output: shape.CheckAnswer },
     { name: "caller-view", ...read, input: view.CallerViewArgs, output: view.CallerViewAnswer },
     { name: "daemon-enter", ...write, input: DaemonEnterArgs, output: DaemonEnterAnswer },
+    { name: "daemon-credential", ...write, input: DaemonCredentialArgs, output: DaemonCredentialAnswer },
     { name: "register", ...write, input: shape.RegisterArgs, output: shape.RegisterAnswer },
     { name: "endpoint-assign", ...write, input: shape.EndpointAssignArgs, output: shape.EndpointAssignAnswer },
   ],

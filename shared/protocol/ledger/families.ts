@@ -22,6 +22,7 @@ export const AUTH_FAMILIES = {
   servicepolicy: "kept", // Reserved by the specification; not written yet.
   stage: "kept", // An operation's inputs, saved for retries.
   actor: "kept", // An actor's grant.
+  rungrant: "kept", // A workflow run's grant.
   plane: "kept", // Which auth process is the authority plane.
   chatholder: "kept", // Which chat session a secret belongs to.
   chatowner: "kept", // An owner's chat sessions.

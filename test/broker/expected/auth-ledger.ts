@@ -1,7 +1,7 @@
 /** The auth service's store access: the ledger, read lists and new durables, but no messages (§8, §10, §13.1). */
 import { type Expected, ISSUED_FAMILIES, type Who, allStreams, dot, pub, sub } from "./kit.ts";
 
-const LEDGER = ["gate", "cred", "stage", "actor", "natkey", "chatholder", "chatowner", "chatsession"];
+const LEDGER = ["gate", "cred", "stage", "actor", "natkey", "rungrant", "chatholder", "chatowner", "chatsession"];
 /** Endpoint ownership, and instance gates and credentials. */
 const SERVING = ["servicename", "epgate", "epcred"];
 /** Gates of handles, and what was redeemed under each. */

@@ -30,6 +30,14 @@ const COMMANDS = [
   "serving",
   "enrol",
   "chat-open",
+  "daemon-credential",
+  "agent-enrol",
+  "agent-resume",
+  "agent-takeover",
+  "agent-retire",
+  "run-admit",
+  "run-login",
+  "run-retire",
   "describe",
 ];
 /** Commands forwarded to the plane holder. */

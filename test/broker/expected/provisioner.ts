@@ -18,7 +18,17 @@ import {
   sub,
 } from "./kit.ts";
 
-const COMMANDS = ["space", "register", "caller-view", "daemon-enter", "checkpoint", "approvals", "record", "describe"];
+const COMMANDS = [
+  "space",
+  "register",
+  "caller-view",
+  "daemon-enter",
+  "daemon-credential",
+  "checkpoint",
+  "approvals",
+  "record",
+  "describe",
+];
 const DESK = [
   "mint",
   "deprovision",

@@ -27,12 +27,12 @@ export function registrar(who: Who): Expected[] {
   ];
 }
 
-export function daemonEntrant(who: Who): Expected[] {
+export function daemonEntrant(who: Who, command = "daemon-enter"): Expected[] {
   const { space: s } = who;
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...["auth", "provisioner"].flatMap((at) => callsOf(at, who, "daemon-enter"))],
+      must: [...callerMust(who), ...["auth", "provisioner"].flatMap((at) => callsOf(at, who, command))],
       deny: callerDeny(who),
       mustNot: [
         ...beyondEntering(who),

@@ -291,6 +291,12 @@ describe("daemons, each with one function", () => {
     await expectHeld(credential, only(daemonEntrant(who(credential, "lab"))));
   });
 
+  test("W9.14 PF.01 credential-requester", async () => {
+    const scope = { ...freshHolder(OWNER, "manager"), space: "lab" };
+    const credential = await daemonCredential(space, "credential-requester", "front", scope);
+    await expectHeld(credential, only(daemonEntrant(who(credential, "lab"), "daemon-credential")));
+  });
+
   test("W9.14 PF.01 history-purger", async () => {
     const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
     const credential = await daemonCredential(space, "history-purger", "store", scope);

@@ -8,15 +8,17 @@ import { readDeliveryKeys } from "../../../services/delivery/keys.ts";
 import { readKeys } from "../../../services/provisioner/keys.ts";
 import { ensureAuthTrust, publishAuth } from "../../../services/trust/auth-trust.ts";
 import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
-import { ensureKeyFolder, publishKeyFolders } from "../../../services/trust/daemon-trust.ts";
+import { ensureKeyFolder, publishKeyFolders, signingDaemons } from "../../../services/trust/daemon-trust.ts";
 import { ensureSystemCredentials } from "../../../services/trust/delivery-trust.ts";
 import { ensureSpaceTrust, publishSpace } from "../../../services/trust/space-trust.ts";
 import { nowSeconds } from "../../../shared/service/identity.ts";
-import type { DaemonKeys } from "../../../shared/service/keys.ts";
+import { type DaemonKeys, readRequesterKeys } from "../../../shared/service/keys.ts";
 import { DAEMON_NAMES, type DaemonName, daemonVariable } from "../../../shared/trust/daemons.ts";
 import { ProvisionerFile, trustPaths } from "../../../shared/trust/folder.ts";
+import { keyFolder } from "../../../shared/trust/daemon-folder.ts";
+import { ensureRequesterCredentials } from "../../../services/trust/requester-trust.ts";
 
-const READERS: Record<DaemonName, (pattern: string, space: string) => DaemonKeys> = {
+const READERS: Partial<Record<DaemonName, (pattern: string, space: string) => DaemonKeys>> = {
   auth: readAuthKeys,
   delivery: readDeliveryKeys,
   provisioner: readKeys,
@@ -27,7 +29,8 @@ const trust = ensureSpaceTrust(state, "main");
 
 beforeAll(async () => {
   ensureAuthTrust(state, trust);
-  for (const daemon of DAEMON_NAMES) ensureKeyFolder(state, trust, daemon);
+  for (const daemon of signingDaemons(state, "main")) ensureKeyFolder(state, trust, daemon);
+  await ensureRequesterCredentials(state, trust, "user", nowSeconds());
   await ensureSystemCredentials(state, trust, await ensureBrokerTrust(state), "user", nowSeconds());
   publishAuth(state, trust, nowSeconds());
   publishKeyFolders(state, trust, "user");
@@ -37,8 +40,10 @@ afterAll(() => rmSync(state, { recursive: true, force: true }));
 
 test.each(DAEMON_NAMES)("%s rejects another space's key folder", (daemon) => {
   const folder = trustPaths(state).keys(daemon, "main");
-  expect(READERS[daemon](folder, "main").file.front).toBe(trust.keys.front.publicKey);
-  expect(() => READERS[daemon](folder, "lab")).toThrow(
+  const read = (space: string) =>
+    READERS[daemon]?.(folder, space) ?? readRequesterKeys(keyFolder(daemon, folder, space));
+  expect(read("main").file.front).toBe(trust.keys.front.publicKey);
+  expect(() => read("lab")).toThrow(
     expect.objectContaining({
       code: "failed-precondition",
       message: `cannot serve lab: the keys in ${folder} belong to another space`,

@@ -1,0 +1,24 @@
+/**
+ * The token exchange for managed agents. It needs no access secret, since with that secret an agent could sign in as
+ * the development issuer's user. The rules of the public listener therefore apply on both listeners.
+ */
+import { AGENT_PATH_PREFIX, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
+import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { invalidRequest, isAgentRequest } from "./exchange-request.ts";
+import type { Exchange } from "./exchange.ts";
+import type { FaceRoute } from "./http.ts";
+
+const NOT_AN_AGENT = invalidRequest(
+  "malformed",
+  "this route accepts only the secret of a managed agent",
+  `send an ID token to ${ExchangePath.Exchange}`,
+).answer;
+
+export function agentRoute(exchange: Exchange): FaceRoute {
+  return {
+    method: "POST",
+    path: `${AGENT_PATH_PREFIX}${ExchangePath.Exchange}`,
+    guarded: false,
+    handle: (body, peer) => (isAgentRequest(body) ? exchange(body, { ...peer, face: Face.Public }) : NOT_AN_AGENT),
+  };
+}

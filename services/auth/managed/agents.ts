@@ -1,0 +1,131 @@
+/**
+ * Enrols and retires the agents that a manager launches (§13.1). Callers run one operation per name at a time.
+ *
+ * Invariants
+ * 1. An agent's grant names its spawner as parent, so every login checks it against the spawner's current grant. The
+ *    parent of a run's agent is the run's starter.
+ * 2. The digest of the agent's secret identifies an enrolment. A request with another digest changes nothing, so a
+ *    late request cannot affect a successor.
+ * 3. A restore drops the digests. Such a grant accepts the first one that a manager presents.
+ */
+import { isCode } from "../../../shared/broker/errors.ts";
+import type { Row } from "../../../shared/ledger/store.ts";
+import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { type Principal, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
+import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { isRunActor, runActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { readActor } from "../plane/actor-reads.ts";
+import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
+import { type PlaneDeps, retryLedgerConflicts } from "../plane/dependencies.ts";
+import { enrolForwarded } from "../plane/enrol.ts";
+import { type ActorLists, excessDelegation, excessPermission } from "../plane/envelope.ts";
+import { takeOverActor } from "../plane/takeover.ts";
+import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
+import type { Retirer } from "./retirer.ts";
+import { requireRun } from "./runs.ts";
+
+const { Spawn, AssignRoles } = CapabilityName;
+
+type AgentRow = ActorRow & { readonly parent: NonNullable<ActorRow["parent"]> };
+type Spawner = { readonly parent: ActorRow; readonly limit: ActorLists };
+
+export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
+  const spawner = await resolveSpawner(deps, args.spawner);
+  const lists = delegatedLists(spawner, args);
+  const { parent } = spawner;
+  const agent = { owner: parent.owner, actor: args.actor, secretDigest: args.secretDigest };
+  const found = await readActor(deps.ledger, agent);
+  if (found?.value.state === "active") {
+    const isRetry =
+      isEnrolment(found, agent) &&
+      found.value.parent.lifecycleUid === parent.lifecycleUid &&
+      (excessPermission(found.value, lists) ?? excessPermission(lists, found.value)) === undefined;
+    if (!isRetry) throw nameInUse(agent);
+  } else if (found?.value.secretDigest !== agent.secretDigest) {
+    const grant = { ...agent, ...lists, name: args.name ?? args.actor, kind: "managed", parent } as const;
+    await grantOnce(deps, grant, found).catch((error: unknown) => {
+      if (!isCode(error, ErrorCode.ResourceExhausted)) throw error;
+      // The grant is too large. Callers would retry this code.
+      const { message, next } = toCotalError(error);
+      throw badRequest(message, next);
+    });
+  }
+  return resumeAgent(deps, agent);
+}
+
+/** Activates the lifecycle if necessary, so that the agent's inbox exists before its process starts. */
+export async function resumeAgent(deps: PlaneDeps, agent: AgentRef): Promise<EnrolledAgent> {
+  const { value: row, revision } = await requireEnrolment(deps, agent);
+  if (row.secretDigest === undefined) {
+    await deps.ledger.cas("auth", actorKey.actor(row), { ...row, secretDigest: agent.secretDigest }, revision);
+  }
+  const who = principal(row.owner, row.actor);
+  await enrolForwarded(deps, deps.lifecycleQueue, who, { by: "agent" });
+  const { lifecycleUid: parentUid, ...parent } = row.parent;
+  return { ...who, uid: row.lifecycleUid, parent: { ...parent, uid: parentUid } };
+}
+
+export async function takeOverAgent(deps: PlaneDeps, agent: AgentRef): Promise<{ epoch: number }> {
+  const { owner, actor, lifecycleUid } = (await requireEnrolment(deps, agent)).value;
+  return { epoch: await takeOverActor(deps, { owner, actor }, lifecycleUid, undefined) };
+}
+
+export async function retireAgent(deps: PlaneDeps, retire: Retirer, agent: AgentRef): Promise<void> {
+  const found = await readActor(deps.ledger, agent);
+  if (!isEnrolment(found, agent)) return;
+  const { owner, actor, lifecycleUid: uid } = found.value;
+  await retryLedgerConflicts(deps, () => revokeIfCurrent(deps, { owner, actor }, uid));
+  await retire({ owner, actor, uid });
+}
+
+async function resolveSpawner({ ledger }: PlaneDeps, spawner: AgentEnrolArgs["spawner"]): Promise<Spawner> {
+  if ("actor" in spawner && !isRunActor(spawner.actor)) {
+    const { value: parent } = await requireDelegator(ledger, spawner, Spawn);
+    return { parent, limit: parent };
+  }
+  const { run, starter, lists } = await requireRun(
+    ledger,
+    "actor" in spawner ? spawner.actor : runActor(spawner.runId),
+  );
+  if ("uid" in spawner && spawner.uid !== run.uid) throw denied("the run has ended", "start or resume a run");
+  if (!lists.capabilities.includes(Spawn)) throw denied(`this run of ${dotForm(starter)} lacks the capability spawn`);
+  return { parent: starter, limit: lists };
+}
+
+function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): ActorLists {
+  const { actor, allowSubscribe, allowPublish, role } = args;
+  const personal = args.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
+  if (personal !== undefined) {
+    throw denied(`an agent cannot have the capability ${personal}, which is for people`, "remove it from the persona");
+  }
+  // An agent that may spawn can then use the same personas as its spawner.
+  const inherited = args.capabilities.includes(Spawn) && limit.capabilities.includes(AssignRoles) ? [AssignRoles] : [];
+  const capabilities = grantedCapabilities([...args.capabilities, ...inherited]);
+  const lists = { allowSubscribe, allowPublish, role, capabilities };
+  const excess = excessDelegation(limit, lists);
+  if (excess === undefined) return lists;
+  throw denied(
+    `cannot spawn ${actor}: ${excess}, which its spawner ${dotForm(parent)} may not`,
+    `remove that from the persona, or ask the operator for it; giving a role needs the capability ${AssignRoles}`,
+  );
+}
+
+function isEnrolment(row: Row<ActorRow> | undefined, { secretDigest }: AgentRef): row is Row<AgentRow> {
+  if (row?.value.kind !== "managed" || row.value.parent === undefined) return false;
+  return row.value.secretDigest === undefined || row.value.secretDigest === secretDigest;
+}
+
+async function requireEnrolment({ ledger }: PlaneDeps, agent: AgentRef): Promise<Row<AgentRow>> {
+  const found = await readActor(ledger, agent);
+  if (isEnrolment(found, agent) && found.value.state === "active") return found;
+  throw notExecuted(ErrorCode.NotFound, `the agent ${dotForm(agent)} is no longer enrolled`, "spawn it again");
+}
+
+const nameInUse = (who: Principal) =>
+  notExecuted(
+    ErrorCode.Conflict,
+    `the name ${who.actor} is in use by another of your actors`,
+    "choose another name, or free it with cotal despawn or cotal actor revoke",
+  );

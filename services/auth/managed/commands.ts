@@ -1,0 +1,68 @@
+/**
+ * Handlers of the commands that daemons without signing keys call.
+ *
+ * Invariant: only the space's manager may act on agents, and only its workflow host on runs. Each is trusted to name
+ * the caller that it serves; the permissions of that caller come from the ledger.
+ */
+import { setMaxListeners } from "node:events";
+import { AuthCommand as Name } from "../../../shared/grants/commands.ts";
+import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/grants/identity-grants.ts";
+import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import type { AUTH_CLUSTER } from "../../../shared/protocol/api/auth-contract.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Handlers } from "../../../shared/serve/serve.ts";
+import { issueDaemonCredential } from "../../../shared/service/issue-credential.ts";
+import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
+import type { ResumeEvent } from "../plane/operations.ts";
+import { enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
+import { denied } from "./delegator.ts";
+import { createRetirer } from "./retirer.ts";
+import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
+
+const OWN_LANES = new Set([...AGENT_IDENTITY_COMMANDS, ...RUN_IDENTITY_COMMANDS]);
+
+/** Each of these commands has its own concurrency limit, so that a burst of spawns cannot block the operator. */
+export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");
+
+export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (event: ResumeEvent) => void) {
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  const agentRetirer = createRetirer(deps, onEvent, stopping.signal);
+  const runRetirer = createRetirer(runDeps, onEvent, stopping.signal);
+  const forAgent = restrictTo(deps, EndpointName.Manager);
+  const forRun = restrictTo(deps, EndpointName.Workflow);
+  const handlers = {
+    [Name.DaemonCredential]: async (args, { caller }) => {
+      await assertHoldsPlane(deps);
+      return deps.lifecycleQueue(caller.uid, () => issueDaemonCredential(runDeps, caller, args));
+    },
+    [Name.AgentEnrol]: (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args)),
+    [Name.AgentResume]: (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
+    [Name.AgentTakeover]: (args, { caller }) => forAgent(caller, args.actor, () => takeOverAgent(deps, args)),
+    [Name.AgentRetire]: async (args, { caller }) => {
+      await forAgent(caller, args.actor, () => retireAgent(deps, agentRetirer, args));
+      return {};
+    },
+    [Name.RunAdmit]: (args, { caller }) => forRun(caller, args.runId, () => admitRun(runDeps, args)),
+    [Name.RunLogin]: (args, { caller }) => forRun(caller, args.runId, () => logInRun(runDeps, args)),
+    [Name.RunRetire]: async ({ runId }, { caller }) => {
+      await forRun(caller, runId, () => retireRun(runDeps, runRetirer, runId));
+      return {};
+    },
+  } satisfies Partial<Handlers<typeof AUTH_CLUSTER>>;
+  return { handlers, stop: () => stopping.abort() };
+}
+
+export type ManagedHandlers = ReturnType<typeof managedCommands>["handlers"];
+
+/** Returns a function that runs a daemon's requests, one at a time per key, and rejects any other caller. */
+function restrictTo(deps: PlaneDeps, daemon: EndpointName) {
+  const enqueue = createKeyedTaskQueue();
+  return async <T>({ principal: who }: Caller, key: string, run: () => Promise<T>): Promise<T> => {
+    if (!deps.isReservedOwner(who.owner) || who.actor !== daemon) {
+      throw denied(`${dotForm(who)} is not this space's ${daemon} daemon`, "use cotal spawn or cotal run");
+    }
+    return enqueue(key, () => assertHoldsPlane(deps).then(run));
+  };
+}

@@ -1,0 +1,45 @@
+/**
+ * Retires lifecycles without making the caller wait for the connection check, which takes seconds.
+ *
+ * Invariant: the gate is frozen before the caller gets its reply. If this process stops, the next authority plane finds
+ * that gate and finishes the retirement (`../plane/operations.ts`).
+ */
+import pLimit from "p-limit";
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+import type { ResumeEvent, UnfinishedOperation } from "../plane/operations.ts";
+import { finishActorRetirement, startActorRetirement } from "../plane/retire.ts";
+
+const BACKOFF = { baseMs: 1_000, capMs: 60_000, jitter: 0.5 };
+/** A retirement spends almost all of its time waiting. */
+const CONCURRENCY = 512;
+
+/** Call it once the lifecycle's grant is revoked. */
+export type Retirer = (lifecycle: LifecycleRef) => Promise<void>;
+
+export function createRetirer(deps: PlaneDeps, onEvent: (event: ResumeEvent) => void, stopping: AbortSignal): Retirer {
+  const limit = pLimit(CONCURRENCY);
+  const inProgress = new Set<string>();
+  const finish = async (gate: UnfinishedOperation): Promise<void> => {
+    const { owner, actor, lifecycleUid } = gate;
+    for (let retries = 0; deps.holdsPlane() && !stopping.aborted; retries += 1) {
+      try {
+        return await limit(() => finishActorRetirement(deps, { owner, actor }, lifecycleUid));
+      } catch (error) {
+        if (!stopping.aborted) onEvent({ kind: "waiting", gate, why: toCotalError(error).message });
+        await pause(backoffDelay(BACKOFF, retries), stopping);
+      }
+    }
+  };
+  return async ({ owner, actor, uid }) => {
+    if (inProgress.has(uid)) return;
+    const started = await deps.lifecycleQueue(uid, () => startActorRetirement(deps, { owner, actor }, uid));
+    if (started === undefined) return;
+    inProgress.add(uid);
+    const gate = { owner, actor, lifecycleUid: uid, opId: started.opId, kind: "retirement" } as const;
+    void finish(gate).finally(() => inProgress.delete(uid));
+  };
+}

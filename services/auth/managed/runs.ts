@@ -1,0 +1,147 @@
+/**
+ * The identities of workflow runs (§14). Callers run one operation per run at a time.
+ *
+ * Invariants
+ * 1. A run may do only what both its ceiling and its starter's current grant allow.
+ * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
+ * 3. A login checks the run again after recording its credential, so none is returned after a retirement.
+ */
+import { type BuiltProfile, CredentialLifetime } from "../../../shared/grants/matrix.ts";
+import { resolveCapabilities } from "../../../shared/ledger/capabilities.ts";
+import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
+import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
+import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
+import { reserve } from "../../../shared/ledger/lifecycle/reservation.ts";
+import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
+import { readGate } from "../../../shared/ledger/transitions.ts";
+import {
+  AdmittedRun,
+  type RunAdmitArgs,
+  type RunLoginAnswer,
+  type RunLoginArgs,
+} from "../../../shared/protocol/api/identity-shapes.ts";
+import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
+import { generateLifecycleUid, principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
+import type { ConnectionLimits } from "../../../shared/protocol/chat/space-settings.ts";
+import { CapabilityName, intersectCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../shared/protocol/ledger/run-rows.ts";
+import { type DaemonKeys, signerFor } from "../../../shared/service/keys.ts";
+import { mintUser } from "../../../shared/trust/jwt.ts";
+import { activationRequestFor } from "../plane/activation.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+import { intersectChannelLists, normalisePermissions } from "../plane/envelope.ts";
+import { finishActorRetirement } from "../plane/retire.ts";
+import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
+import type { Retirer } from "./retirer.ts";
+
+export type RunDeps = PlaneDeps & { readonly keys: DaemonKeys; readonly limits: () => ConnectionLimits };
+
+const readRun = (ledger: LedgerStore, actor: string) => readRow(ledger, "auth", runGrantKey(actor), RunGrantRow);
+const runEnded = () => denied("the run has ended or was never admitted", "start or resume a run");
+
+export async function admitRun(deps: PlaneDeps, args: RunAdmitArgs): Promise<AdmittedRun> {
+  const run = await ensureGrant(deps, args);
+  const who = principal(run.owner, run.actor);
+  const { opId } = activationRequestFor(deps, "enrol", who, run.uid);
+  await reserve(deps.ledger, { v: 1, ...who, lifecycleUid: run.uid, opId, at: deps.now() });
+  return AdmittedRun.parse(run);
+}
+
+async function ensureGrant(deps: PlaneDeps, args: RunAdmitArgs): Promise<RunGrantRow> {
+  const { ledger } = deps;
+  const who = principal(args.starter.owner, runActor(args.runId));
+  const [found, { value: starter, revision }] = await Promise.all([
+    readRun(ledger, who.actor),
+    requireDelegator(ledger, args.starter, CapabilityName.Run),
+  ]);
+  if (found !== undefined) {
+    if (!samePrincipal(found.value.starter, starter) || found.value.starter.uid !== starter.lifecycleUid) {
+      throw denied("the run belongs to another starter", "start a new run");
+    }
+    if (found.value.state === "active") return found.value;
+    // A late repeat of the first admission must not revive the run.
+    if (args.ceiling === undefined) throw runEnded();
+    await finishActorRetirement(deps, who, found.value.uid);
+  }
+  const { capabilities, ...lists } = normalisePermissions(found?.value.ceiling ?? args.ceiling ?? starter);
+  const run: RunGrantRow = {
+    v: 1,
+    ...who,
+    uid: generateLifecycleUid(deps.random),
+    state: "active",
+    starter: { owner: starter.owner, actor: starter.actor, uid: starter.lifecycleUid },
+    ceiling: { ...lists, capabilities: capabilities.filter((name) => !PERSONAL_CAPABILITIES.includes(name)) },
+    revision,
+  };
+  const key = runGrantKey(who.actor);
+  await (found === undefined ? ledger.create("auth", key, run) : ledger.cas("auth", key, run, found.revision));
+  return run;
+}
+
+/** Returns an active run, its starter's grant and what it may do now. Throws `permission-denied` otherwise. */
+export async function requireRun(ledger: LedgerStore, actor: string) {
+  const run = (await readRun(ledger, actor))?.value;
+  if (run?.state !== "active") throw runEnded();
+  const { value: starter } = await requireDelegator(ledger, run.starter, CapabilityName.Run);
+  const { ceiling } = run;
+  const lists: RunCeiling = {
+    allowSubscribe: intersectChannelLists(ceiling.allowSubscribe, starter.allowSubscribe),
+    allowPublish: intersectChannelLists(ceiling.allowPublish, starter.allowPublish),
+    capabilities: intersectCapabilities(ceiling.capabilities, starter.capabilities),
+    role: ceiling.role === starter.role ? ceiling.role : undefined,
+  };
+  return { run, starter, lists };
+}
+
+export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLoginAnswer> {
+  const { ledger, space, keys } = deps;
+  const { runId, takeoverId, userKey, inboxNonce } = args;
+  const { run, lists } = await requireRun(ledger, runActor(runId));
+  const holder = { principal: principal(run.owner, run.actor), uid: run.uid };
+  if ((await readGate(ledger, run.uid))?.value.state !== "open") {
+    await activate(ledger, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
+  }
+  const lifeSeconds = CredentialLifetime.OneShot;
+  const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
+  const scope = { space, holder, inboxNonce };
+  // The role only limits what the run's agents may hold. The run itself takes no requests.
+  const { role: _, ...granted } = lists;
+  const isJournal = takeoverId !== undefined;
+  if (!isJournal) await syncAcl(deps, run, lists);
+  const journalScope = { ...scope, runId, takeoverId };
+  const { jwt } = await mintUser<BuiltProfile>({
+    ...signerFor(keys, isJournal ? "store" : "front"),
+    profile: isJournal ? ("run-journal" as BuiltProfile) : "agent",
+    scope: isJournal
+      ? journalScope
+      : { ...scope, ...granted, ...(await resolveCapabilities(ledger, lists.capabilities)), serves: false },
+    userKey,
+    expires,
+    limits: isJournal ? { subs: -1, payload: -1 } : deps.limits(),
+  });
+  await recordRootCredential(ledger, { ...holder, credentialId: userKey, expires });
+  if ((await readRun(ledger, run.actor))?.value.state !== "active") throw runEnded();
+  return { ...holder.principal, uid: run.uid, jwt, lifeSeconds };
+}
+
+/** Other daemons check mediated reads and capabilities against this row. */
+async function syncAcl({ ledger, now }: PlaneDeps, run: RunGrantRow, lists: RunCeiling): Promise<void> {
+  const key = ledgerKey.acl(run, run.uid);
+  const { allowSubscribe, capabilities } = lists;
+  const credential = rootCredentialId(run.uid, 1);
+  const row: AclRow = { v: 1, name: run.actor, allowSubscribe, capabilities, durables: false, credential, at: now() };
+  const found = await readRow(ledger, "acl", key, AclRow);
+  if (found === undefined) await ledger.create("acl", key, row);
+  else if (canonicalDigest({ ...found.value, at: row.at }) !== canonicalDigest(row)) {
+    await ledger.cas("acl", key, row, found.revision);
+  }
+}
+
+export async function retireRun({ ledger }: PlaneDeps, retire: Retirer, runId: string): Promise<void> {
+  const found = await readRun(ledger, runActor(runId));
+  if (found === undefined) return;
+  const { value: run, revision } = found;
+  if (run.state === "active") await ledger.cas("auth", runGrantKey(run.actor), { ...run, state: "revoked" }, revision);
+  await retire(run);
+}

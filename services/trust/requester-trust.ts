@@ -1,0 +1,67 @@
+/**
+ * Mints the one secret of each daemon that has no signing keys: a credential that can only request that daemon's
+ * working credentials.
+ *
+ * Invariants
+ * 1. It is listed in `issued.json`, for the ledger, before it is written.
+ * 2. The file is replaced atomically and keeps its lifecycle, so a running daemon can use the new one.
+ */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { PROFILES } from "../../shared/grants/matrix.ts";
+import { Account } from "../../shared/grants/row.ts";
+import { generateNonce, principal } from "../../shared/protocol/base/principals.ts";
+import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
+import { formatCreds, readCredsFile } from "../../shared/trust/creds.ts";
+import { KeyFile, REQUESTER_FILE } from "../../shared/trust/daemon-folder.ts";
+import { daemonsFor, hasSigningKeys } from "../../shared/trust/daemons.ts";
+import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
+import { mintUser } from "../../shared/trust/jwt.ts";
+import { newKey } from "../../shared/trust/keys.ts";
+import { jsonObject } from "../../shared/trust/nats-jwt.ts";
+import { systemOwner } from "../../shared/trust/owner.ts";
+import { type SpaceTrust, appendIssued } from "./space-trust.ts";
+
+const PROFILE = "credential-requester";
+const { lifeSeconds } = PROFILES[PROFILE];
+
+/** Replaces each credential that is missing, damaged, past half its lifetime or signed by a rotated key. */
+export async function ensureRequesterCredentials(
+  state: string,
+  { space, keys, ownerSecret }: SpaceTrust,
+  auth: "static" | "user",
+  nowSeconds: number,
+): Promise<void> {
+  for (const daemon of daemonsFor(auth)) {
+    const folder = trustPaths(state).keys(daemon, space);
+    const path = join(folder, REQUESTER_FILE);
+    if (hasSigningKeys(daemon) || isCurrent(path, keys.frontSigner.publicKey, nowSeconds)) continue;
+    const user = newKey("user");
+    const who = principal(systemOwner(ownerSecret, space), daemon);
+    const uid = readOrCreateUid(join(folder, KeyFile.Uid));
+    const expires = nowSeconds + lifeSeconds;
+    const { jwt } = await mintUser({
+      profile: PROFILE,
+      scope: { space, holder: { principal: who, uid }, inboxNonce: generateNonce(randomBytes) },
+      account: Account.Front,
+      accountKey: keys.front.publicKey,
+      signer: keys.frontSigner,
+      userKey: user.publicKey,
+      expires,
+      limits: DEFAULT_LIMITS.agent,
+    });
+    appendIssued(state, space, auth, nowSeconds, { ...who, uid, credentialId: user.publicKey, expires, reads: false });
+    writePrivate(path, formatCreds(jwt, user));
+  }
+}
+
+function isCurrent(path: string, signer: string, nowSeconds: number): boolean {
+  try {
+    const { jwt, view } = readCredsFile(path);
+    const issuer = jsonObject(jwt.split(".")[1] ?? "")?.["iss"];
+    return issuer === signer && (view.expires ?? 0) - nowSeconds > lifeSeconds / 2;
+  } catch {
+    // Missing or damaged.
+    return false;
+  }
+}

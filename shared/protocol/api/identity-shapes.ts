@@ -1,0 +1,70 @@
+/** Schemas of the commands with which a daemon that has no signing keys obtains identities and credentials (§13.1). */
+import { z } from "zod";
+import { ID_TOKEN, USER_NKEY } from "../base/grammar.ts";
+import { RequestedCapabilities } from "../endpoint/capabilities.ts";
+import { ActorRow, actorLists } from "../ledger/actor-rows.ts";
+import { LifecycleRef, RunCeiling, RunGrantRow } from "../ledger/run-rows.ts";
+
+const { owner, actor, uid } = LifecycleRef.shape;
+const runId = z.string().regex(ID_TOKEN);
+const secretDigest = ActorRow.shape.secretDigest.unwrap();
+const epoch = z.int().positive();
+
+/** The public key that a JWT is for, and the nonce of its reply inbox. */
+const user = { userKey: z.string().regex(USER_NKEY), inboxNonce: z.string().regex(/^[A-Za-z0-9]{22,64}$/) };
+const issuedJwt = { jwt: z.string(), lifeSeconds: z.int().positive() };
+
+export const DaemonCredentialArgs = z.strictObject({
+  ...user,
+  profile: z.string().max(64),
+  account: z.enum(["front", "store"]),
+  instanceId: uid,
+  /** Omitted at startup, to get a new epoch. */
+  epoch: epoch.optional(),
+  /** Shortens the profile's lifetime. */
+  lifeSeconds: z.int().positive().optional(),
+});
+export type DaemonCredentialArgs = z.infer<typeof DaemonCredentialArgs>;
+export const DaemonCredentialAnswer = z.looseObject({ ...issuedJwt, epoch });
+export type DaemonCredentialAnswer = z.infer<typeof DaemonCredentialAnswer>;
+
+export const AgentEnrolArgs = z.strictObject({
+  /** The caller of the spawn. A run can also be named by its id. */
+  spawner: z.union([LifecycleRef, z.strictObject({ runId })]),
+  actor,
+  /** Display name. Defaults to the actor. */
+  name: z.string().optional(),
+  secretDigest,
+  ...actorLists,
+  capabilities: RequestedCapabilities,
+});
+export type AgentEnrolArgs = z.infer<typeof AgentEnrolArgs>;
+
+/** Identifies one enrolment. Unlike a UID, the digest is known before enrolment and stays the same after a restore. */
+export const AgentRef = z.strictObject({ owner, actor, secretDigest });
+export type AgentRef = z.infer<typeof AgentRef>;
+
+export const EnrolledAgent = z.object({ ...LifecycleRef.shape, parent: LifecycleRef });
+export type EnrolledAgent = z.infer<typeof EnrolledAgent>;
+
+export const RunAdmitArgs = z.strictObject({
+  runId,
+  /** Without a UID, the starter's current lifecycle. */
+  starter: LifecycleRef.partial({ uid: true }),
+  /** The original ceiling, to admit a run again after its retirement or a restore. */
+  ceiling: RunCeiling.optional(),
+});
+export type RunAdmitArgs = z.infer<typeof RunAdmitArgs>;
+export const AdmittedRun = z.object(RunGrantRow.omit({ v: true, state: true }).shape);
+export type AdmittedRun = z.infer<typeof AdmittedRun>;
+
+export const RunRef = z.strictObject({ runId });
+export type RunRef = z.infer<typeof RunRef>;
+
+/** With `takeoverId` the credential is for the run's journal. Without it, it acts as the run in the front account. */
+export const RunLoginArgs = z.strictObject({ ...user, runId, takeoverId: runId.optional() });
+export type RunLoginArgs = z.infer<typeof RunLoginArgs>;
+export const RunLoginAnswer = z.looseObject({ ...issuedJwt, ...LifecycleRef.shape });
+export type RunLoginAnswer = z.infer<typeof RunLoginAnswer>;
+
+export const Retired = z.looseObject({});

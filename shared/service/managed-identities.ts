@@ -1,0 +1,116 @@
+/**
+ * Clients with which the manager and the workflow host ask the auth service for the identities of agents and runs.
+ * Requests are retried for a while if the service is busy or unreachable.
+ */
+import { createHash, randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import pLimit from "p-limit";
+import type { z } from "zod";
+import { pause } from "../async/wait.ts";
+import type { Connection } from "../broker/connection/connect.ts";
+import type { Call } from "../client/rpc/caller.ts";
+import { mayRetryCall, withRetries } from "../client/rpc/retry.ts";
+import { AuthCommand } from "../grants/commands.ts";
+import { TakeoverLifecycleAnswer } from "../protocol/api/auth-shapes.ts";
+import * as shape from "../protocol/api/identity-shapes.ts";
+import { inboxPrefix } from "../protocol/base/broker-subjects.ts";
+import { ErrorCode, toCotalError } from "../protocol/base/errors.ts";
+import { generateNonce } from "../protocol/base/principals.ts";
+import { EndpointName } from "../protocol/endpoint/names.ts";
+import { newKey } from "../trust/keys.ts";
+
+const DEADLINE_MS = 30_000;
+/** The auth service's default limit per caller and command. */
+const CONCURRENCY = 16;
+const CLOCK = { now: () => performance.now(), sleep: (ms: number) => sleep(ms), jitter: Math.random };
+
+function client<Args, Answer>(call: Call, command: AuthCommand, answer: z.ZodType<Answer>) {
+  const limit = pLimit(CONCURRENCY);
+  return (args: Args): Promise<Answer> =>
+    limit(() =>
+      withRetries(CLOCK, {
+        deadlineMs: DEADLINE_MS,
+        // These commands are as safe to repeat as a read.
+        shouldRetry: (error) => mayRetryCall(error, "read"),
+        attempt: async () => answer.parse((await call(EndpointName.Auth, command, args)).data),
+      }),
+    );
+}
+
+/** Store the secret before enrolling, so that a retry after a crash finds the same lifecycle. */
+export function newAgentSecret(): { readonly secret: string; readonly secretDigest: string } {
+  const secret = randomBytes(32).toString("base64url");
+  return { secret, secretDigest: createHash("sha256").update(secret).digest("hex") };
+}
+
+export type AgentIdentities = {
+  /** Throws `conflict` if the name is in use, and `permission-denied` if the agent would exceed its spawner. */
+  readonly enrol: (args: shape.AgentEnrolArgs) => Promise<shape.EnrolledAgent>;
+  /** Returns the agent's current lifecycle, which is a new one after a restore. Throws `not-found` if it is revoked. */
+  readonly resume: (agent: shape.AgentRef) => Promise<shape.EnrolledAgent>;
+  /** Closes the agent's connections and advances its epoch. Takes about 4 seconds. */
+  readonly takeOver: (agent: shape.AgentRef) => Promise<{ readonly epoch: number }>;
+  /** Resolves once logins are denied. The auth service finishes the retirement by itself. */
+  readonly retire: (agent: shape.AgentRef) => Promise<unknown>;
+};
+
+export function agentIdentities(call: Call): AgentIdentities {
+  return {
+    enrol: client(call, AuthCommand.AgentEnrol, shape.EnrolledAgent),
+    resume: client(call, AuthCommand.AgentResume, shape.EnrolledAgent),
+    takeOver: client(call, AuthCommand.AgentTakeover, TakeoverLifecycleAnswer),
+    retire: client(call, AuthCommand.AgentRetire, shape.Retired),
+  };
+}
+
+export type RunLogin = Awaited<ReturnType<typeof logIn>>;
+
+export type RunIdentities = {
+  readonly admit: (args: shape.RunAdmitArgs) => Promise<shape.AdmittedRun>;
+  /** Throws `permission-denied` if the run is retired or its starter may no longer run workflows. */
+  readonly login: (run: Pick<shape.RunLoginArgs, "runId" | "takeoverId">) => Promise<RunLogin>;
+  /** Close the run's connections first. Resolves once logins and spawns are denied. */
+  readonly retire: (run: shape.RunRef) => Promise<unknown>;
+};
+
+export function runIdentities(call: Call): RunIdentities {
+  const requestJwt = client<shape.RunLoginArgs, shape.RunLoginAnswer>(call, AuthCommand.RunLogin, shape.RunLoginAnswer);
+  // All runs share the key, so each has one ledger row per host process, however often it logs in.
+  const user = newKey("user");
+  return {
+    admit: client(call, AuthCommand.RunAdmit, shape.AdmittedRun),
+    login: (run) => logIn(user.sign, (inboxNonce) => requestJwt({ ...run, userKey: user.publicKey, inboxNonce })),
+    retire: client(call, AuthCommand.RunRetire, shape.Retired),
+  };
+}
+
+async function logIn(
+  sign: (nonce: Uint8Array) => Uint8Array,
+  requestJwt: (inboxNonce: string) => Promise<shape.RunLoginAnswer>,
+) {
+  const inboxNonce = generateNonce(randomBytes);
+  let issued = await requestJwt(inboxNonce);
+  const { owner, actor, uid } = issued;
+  const renew = async (connection: Connection, closed: AbortSignal): Promise<void> => {
+    for (;;) {
+      await pause((issued.lifeSeconds * 1000) / 4, closed);
+      if (closed.aborted) return;
+      try {
+        issued = await requestJwt(inboxNonce);
+      } catch (error) {
+        if (toCotalError(error).code === ErrorCode.PermissionDenied) return connection.close();
+      }
+    }
+  };
+  return {
+    me: { principal: { owner, actor }, uid },
+    authenticator: { jwt: () => issued.jwt, sign },
+    inboxPrefix: inboxPrefix(uid, inboxNonce),
+    /** Renews the JWT until the connection closes, and closes it if a renewal is denied. */
+    renewWhileOpen: (connection: Connection): void => {
+      const closed = new AbortController();
+      void connection.closed.then(() => closed.abort());
+      void renew(connection, closed.signal);
+    },
+  };
+}

@@ -1,0 +1,59 @@
+/**
+ * Obtains and renews the credentials of a daemon that has no signing keys. `issue-credential.ts` is the other side.
+ *
+ * Invariant: every request reads the requester credential again and uses a connection of its own, so it works after a
+ * key rotation and after the daemon's other credentials have expired.
+ */
+import { randomBytes } from "node:crypto";
+import { AuthCommand } from "../grants/commands.ts";
+import { DaemonCredentialAnswer, type DaemonCredentialArgs } from "../protocol/api/identity-shapes.ts";
+import { inboxPrefix } from "../protocol/base/broker-subjects.ts";
+import { generateNonce } from "../protocol/base/principals.ts";
+import { keyFolder } from "../trust/daemon-folder.ts";
+import { daemonCalls } from "./calls.ts";
+import { readRequesterKeys } from "./keys.ts";
+import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
+import type { SpaceScope } from "./scope.ts";
+import { waitFor } from "./wait.ts";
+
+const DEADLINE_MS = 5_000;
+
+type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch">;
+
+export function createRequester(scope: SpaceScope) {
+  const { space, users, lifeSeconds } = scope;
+  const readKeys = () => readRequesterKeys(keyFolder(scope.daemon, scope.keysPattern, space));
+  const { file, requester } = readKeys();
+  const me = { principal: requester.view.principal, uid: requester.view.uid };
+
+  const send = async (args: DaemonCredentialArgs) => {
+    const { jwt, sign, view } = readKeys().requester;
+    const login = { authenticator: { jwt: () => jwt, sign }, inboxPrefix: inboxPrefix(view.uid, view.inboxNonce) };
+    const connection = await scope.connectForTask("requester", login);
+    try {
+      const call = daemonCalls(connection, space, me);
+      const { endpoint } = LEDGER_WRITERS[file.mode];
+      const { data } = await call(endpoint, AuthCommand.DaemonCredential, args, { deadlineMs: DEADLINE_MS });
+      const issued = DaemonCredentialAnswer.parse(data);
+      return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
+    } finally {
+      await connection.close();
+    }
+  };
+
+  /** Waits for the ledger's writer. The credential is renewed for as long as the space is open. */
+  const credential = async (request: CredentialRequest) => {
+    const { publicKey: userKey, sign } = users.of(space, request.account);
+    const inboxNonce = generateNonce(randomBytes);
+    const args = { ...request, userKey, inboxNonce, ...(lifeSeconds === undefined ? {} : { lifeSeconds }) };
+    let issued = await users.recordOrDiscard(space, () =>
+      waitFor(scope, ledgerWriterWait(file.mode), () => send(args)),
+    );
+    const { epoch } = issued;
+    scope.onRenew(async () => {
+      if (Date.now() >= issued.renewAt) issued = await send({ ...args, epoch });
+    });
+    return { epoch, authenticator: { jwt: () => issued.jwt, sign }, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
+  };
+  return { me, mode: file.mode, credential };
+}
