@@ -24,6 +24,7 @@ export type TrackedAuthenticator = {
   readonly authenticate: NatsAuthenticator;
   /** Number of CONNECT lines built so far. If it rose during an attempt, that attempt got as far as logging in. */
   readonly count: () => number;
+  readonly sinceLoginMs: () => number;
   /** Size of the last CONNECT line, in bytes. */
   readonly connectBytes: () => number;
   /** The error thrown by the source on the last attempt, if any. */
@@ -36,10 +37,12 @@ const NO_CREDENTIAL = "credential-unavailable";
 export function trackAuthenticator(source: Authenticator | undefined, name: string): TrackedAuthenticator {
   let count = 0;
   let bytes = 0;
+  let loginAt = 0;
   let failure: unknown;
   return {
     authenticate: (nonce) => {
       count += 1;
+      loginAt = performance.now();
       failure = undefined;
       let auth: Auth = undefined;
       try {
@@ -52,6 +55,7 @@ export function trackAuthenticator(source: Authenticator | undefined, name: stri
       return auth;
     },
     count: () => count,
+    sinceLoginMs: () => performance.now() - loginAt,
     connectBytes: () => bytes,
     failure: () => failure,
   };

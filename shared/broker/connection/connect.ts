@@ -111,7 +111,8 @@ async function connectWithRetries(
           : finalProviderError(error, options, denials);
       if (cause !== undefined) throw cause;
       if (isLastAttempt) throw error;
-      if (sentConnect && error.code === ErrorCode.Unauthenticated) credentialProvider?.refused();
+      const wasRejected = error.code === ErrorCode.Unauthenticated || (failure instanceof Error && isDenial(failure));
+      if (sentConnect && wasRejected) credentialProvider?.refused();
       const waitMs = Math.max(backoff.waitMs(), credentialProvider?.waitMs() ?? 0);
       options.onStatus?.({ type: "retrying", failures: backoff.failures(), waitMs, error });
       await pause(backoff.waitMs(), signal);

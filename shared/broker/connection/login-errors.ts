@@ -17,6 +17,8 @@ import { assertBrokerVersion } from "./minimum-version.ts";
  * and the client must see the rejection, rather than time out, to fetch a new credential.
  */
 export const DEFAULT_CONNECT_TIMEOUT_MS = 4000;
+/** nats-server 2.15 reports an unanswered auth callout as a rejection. Only this delay tells the two apart. */
+const CALLOUT_TIMEOUT_MS = 1950;
 /** No server's line limit is below this, so a shorter CONNECT was dropped for another reason. */
 const SHORTEST_SUSPECT_BYTES = 512;
 
@@ -59,6 +61,10 @@ export async function explainConnectFailure(
   reachedConnect: boolean,
 ): Promise<CotalError> {
   if (auth.failure() !== undefined) return credentialError(auth.failure());
+  const isBearerDenial = thrown instanceof AuthorizationError && options.credentialProvider !== undefined;
+  if (isBearerDenial && auth.sinceLoginMs() >= CALLOUT_TIMEOUT_MS) {
+    return notExecuted(ErrorCode.Unavailable, "connect: login timed out at the broker", LOGIN_TIMEOUT_ADVICE);
+  }
   const error = connectError(thrown, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS);
   if (error.code === ErrorCode.Unauthenticated || !reachedConnect) return error;
   return (await controlLineError(options, auth)) ?? error;

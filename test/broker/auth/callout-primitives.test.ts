@@ -9,6 +9,9 @@ import {
   tokenAuthenticator,
 } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { openConnection } from "../../../shared/broker/connection/connect.ts";
+import type { CredentialProvider } from "../../../shared/broker/connection/credential-provider.ts";
+import { compareVersions } from "../../../shared/broker/connection/minimum-version.ts";
 import { NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
 import { Account } from "../../../shared/grants/row.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../../shared/protocol/base/principals.ts";
@@ -52,6 +55,7 @@ afterEach(() => {
 });
 afterAll(() => broker.end());
 
+const isAtLeast = (version: string) => compareVersions(nc.info?.version ?? "", version) >= 0;
 const login = (token = "bearer", sentinel = main.sentinel) => broker.client(sentinel, token);
 const bare = (request: CalloutRequest, grants: Readonly<Record<string, unknown>> = {}) =>
   bareUserJwt(request.userKey, main.front, grants);
@@ -246,15 +250,29 @@ describe("rejected connections", () => {
     await theirs.stop();
   });
 
-  test("an unanswered callout times out without an authorization violation", async () => {
+  test("an unanswered callout times out, from 2.15 with an authorization violation", async () => {
     answer = () => undefined;
     for (const sentinel of [broker.space("empty").sentinel, main.sentinel]) {
       const told: unknown = await login("bearer", sentinel).catch((error: unknown) => error);
       expect(told).toBeInstanceOf(Error);
-      // Neither the client's own timeout nor a denial.
       expect(told).not.toBeInstanceOf(TimeoutError);
-      expect(told).not.toBeInstanceOf(AuthorizationError);
+      expect(told instanceof AuthorizationError).toBe(isAtLeast("2.15"));
     }
+  });
+
+  test("Cotal reports an unanswered callout as unavailable on every version", async () => {
+    answer = () => undefined;
+    const ignore = () => undefined;
+    const provider = { ready: async () => undefined, waitMs: () => 0, ended: ignore, refused: ignore, close: ignore };
+    const connecting = openConnection({
+      servers: [nc.getServer()],
+      name: "test",
+      inboxPrefix: "_INBOX_test",
+      authenticator: { jwt: () => main.sentinel, token: () => "bearer" },
+      credentialProvider: provider as unknown as CredentialProvider,
+      reconnect: { kind: "single", attempts: 1 },
+    });
+    await expect(connecting).rejects.toMatchObject({ code: "unavailable" });
   });
 
   test("without a callout, a sentinel connects with no permissions", async () => {
@@ -302,15 +320,16 @@ describe("wire format", () => {
     answer = inTheClear(acceptAll(main.by, main.front));
     expect((await infoOf(await login())).account).toBe(main.front.account);
     answer = inTheClear(acceptAll(other.by, main.front));
-    expect(await refusedBecause()).toContain("signing key is unknown");
+    expect(await refusedBecause()).toMatch(/signing key is unknown|is not the callout account/);
   });
 
-  test("the broker does not check who signed a response", async () => {
+  test("the broker checks who signed a response only from 2.15, and only in plaintext", async () => {
     const stranger = newKey("account");
     answer = acceptAll({ ...main.by, signer: stranger }, main.front);
     expect((await infoOf(await login())).account).toBe(main.front.account);
     answer = inTheClear(acceptAll({ ...main.by, signer: stranger }, main.front));
-    expect((await infoOf(await login())).account).toBe(main.front.account);
+    const info = await login().then(infoOf, () => undefined);
+    expect(info?.account).toBe(isAtLeast("2.15") ? undefined : main.front.account);
   });
 
   test("the callout can always place a connection in its own account", async () => {
