@@ -8,6 +8,7 @@ import { code, codeBlock, page } from "./markdown.ts";
 const ENTRY_POINTS = {
   cotal: "shared/client/index.ts",
   "cotal/endpoint": "shared/endpoint/index.ts",
+  "cotal/runs": "shared/client/runs/index.ts",
   "cotal/signed-in": "cli/signed-in.ts",
 };
 

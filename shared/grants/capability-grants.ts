@@ -2,6 +2,7 @@
 import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
 import type { HolderScope, Row } from "./row.ts";
 import { approvalRows } from "./state-profile.ts";
+import { runCallerRows } from "./run-grants.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
@@ -9,7 +10,7 @@ const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   // Starting and managing agents.
   [CapabilityName.Spawn]: [],
   // Starting and managing workflow runs.
-  [CapabilityName.Run]: [],
+  [CapabilityName.Run]: [runCallerRows],
   // Decisions and access that are reserved for people.
   [CapabilityName.Approve]: [approvalRows],
 };

@@ -39,6 +39,7 @@ import {
   ReadCommand,
   SERVE_COMMANDS,
 } from "./commands.ts";
+import { runOperatorRows } from "./run-grants.ts";
 
 export type { HolderScope };
 
@@ -211,6 +212,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, OPERATOR_COMMANDS, "administer the space"),
     ...commandRows(scope, OPERATOR_READS, "operator, mediated reads", EndpointName.Delivery),
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
+    ...runOperatorRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),
   ];

@@ -60,7 +60,7 @@ const { Front: front, Store: store, Auth: auth } = Account;
 /** Queue group shared by the auth callout responders (§10). */
 export const CALLOUT_QUEUE = "callout";
 
-function inbox(account: Account, scope: HolderScope): Row {
+export function inbox(account: Account, scope: HolderScope): Row {
   return sub(account, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
 }
 
@@ -71,7 +71,7 @@ const SERVE_REASONS: Readonly<Record<Route, string>> = {
 };
 
 /** Allows receiving each command, whether sent to any, all or this instance, and replying. */
-function serveRows(scope: ServeScope, endpoint: string, commands: readonly string[]): Row[] {
+export function serveRows(scope: ServeScope, endpoint: string, commands: readonly string[]): Row[] {
   const ep = endpointSubjects(scope.space);
   return [
     ...commands

@@ -58,6 +58,7 @@ import {
 
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows } from "./state-profile.ts";
+import { runJournalRows, runPrunerRows, workflowRows } from "./workflow-profiles.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -270,6 +271,27 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: deliveryReaderRows,
+  }),
+  workflow: built<ServeScope>({
+    summary: "serves the workflow commands, stores run records and reads what runs wait for",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: workflowRows,
+  }),
+  "run-journal": built<HolderScope & { readonly runId: string }>({
+    summary: "appends to the journal of one workflow run",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: runJournalRows,
+  }),
+  "run-pruner": built<HolderScope>({
+    summary: "deletes finished workflow runs",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: runPrunerRows,
   }),
   "daemon-entrant": built<HolderScope>({
     summary: "asks the ledger's writer to record a starting daemon's credentials",

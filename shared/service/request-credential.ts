@@ -41,8 +41,8 @@ export function createRequester(scope: SpaceScope) {
     }
   };
 
-  /** Waits for the ledger's writer. The credential is renewed for as long as the space is open. */
-  const credential = async (request: CredentialRequest) => {
+  /** Waits for the ledger's writer. By default the credential is renewed for as long as the space is open. */
+  const credential = async (request: CredentialRequest, { renew = true } = {}) => {
     const { publicKey: userKey, sign } = users.of(space, request.account);
     const inboxNonce = generateNonce(randomBytes);
     const args = { ...request, userKey, inboxNonce, ...(lifeSeconds === undefined ? {} : { lifeSeconds }) };
@@ -50,9 +50,10 @@ export function createRequester(scope: SpaceScope) {
       waitFor(scope, ledgerWriterWait(file.mode), () => send(args)),
     );
     const { epoch } = issued;
-    scope.onRenew(async () => {
+    const renewIfDue = async (): Promise<void> => {
       if (Date.now() >= issued.renewAt) issued = await send({ ...args, epoch });
-    });
+    };
+    if (renew) scope.onRenew(renewIfDue);
     return { epoch, authenticator: { jwt: () => issued.jwt, sign }, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
   };
   return { me, mode: file.mode, credential };

@@ -206,6 +206,8 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   accepted: { allow_direct: true, deny_delete: true, deny_purge: true },
   // The permissions with which each workflow run was admitted.
   admission: { deny_delete: true, deny_purge: true },
+  // The state, programs and results of workflow runs, and their schedules. Pruning purges by subject.
+  workflow: { allow_direct: true, deny_delete: true },
   // The channels that each lifecycle may read.
   acl: { allow_direct: true },
   // Durable channel memberships, which tell fan-out who gets a copy of a post.

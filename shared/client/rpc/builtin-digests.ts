@@ -12,7 +12,7 @@ import { READS_CLUSTER } from "../../protocol/api/reads-contract.ts";
 import type { Digests } from "./request.ts";
 import { STATE_CLUSTER } from "../../protocol/api/state-contract.ts";
 
-const CLUSTERS: ReadonlyMap<string, readonly ClusterDeclaration[]> = new Map<string, readonly ClusterDeclaration[]>([
+const CLUSTERS = new Map<string, readonly ClusterDeclaration[]>([
   [EndpointName.Provisioner, [PROVISIONER_CLUSTER, STATE_CLUSTER]],
   [EndpointName.Auth, [AUTH_CLUSTER]],
   [EndpointName.Delivery, [DELIVERY_CLUSTER, READS_CLUSTER]],
@@ -31,6 +31,11 @@ const cache = new Map<string, Digests>([
     },
   ],
 ]);
+
+/** Makes an optional daemon's commands callable. Its SDK does this, so that other programs never load its schemas. */
+export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly ClusterDeclaration[]): void {
+  CLUSTERS.set(endpoint, clusters);
+}
 
 /** Returns `undefined` if the command is not built in. */
 export function builtinDigests(endpoint: string, command: string): Digests | undefined {

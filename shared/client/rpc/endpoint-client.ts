@@ -44,6 +44,8 @@ export type CommandOptions = {
   readonly deadlineMs?: number;
   /** A W3C Trace Context value to send with the request. */
   readonly traceparent?: string;
+  /** 1 to 64 letters, digits, `_` or `-`. The handler can use it to recognise a repeated call. Default: a new id. */
+  readonly requestId?: string;
   /** The actor that a targeted command applies to. */
   readonly target?: CallTarget;
   /** The id of the instance to call. By default, any instance may handle the call. */
@@ -122,7 +124,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     resolved: VerifiedCommand,
     to: RouteTo,
     args: unknown,
-    { target, traceparent, bind }: CommandOptions,
+    { target, traceparent, bind, requestId }: CommandOptions,
   ): Promise<RailRequest> => {
     const { command, input } = resolved;
     checkClass(endpoint, resolved);
@@ -141,6 +143,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       ...(addressed.body === undefined ? {} : { target: addressed.body }),
       ...(bind === undefined ? {} : { bind: bind === "described" ? resolved.by : bind }),
       ...(traceparent === undefined ? {} : { traceparent }),
+      ...(requestId === undefined ? {} : { id: requestId }),
     };
   };
 

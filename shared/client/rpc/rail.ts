@@ -136,7 +136,7 @@ export function createRail(options: RailOptions): Rail {
     if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(label);
     if (pending.size >= maxPending) throw tooManyPending(label, maxPending);
     const nonce = generateNonce(options.random);
-    const id = `${idPrefix}${(sentCount += 1)}`;
+    const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
     const subjects = subjectsOf(address, nonce);
     const payload = encodeRequest(options, { address, ...request }, { id, replyExpected, deadlineMs }, label);
     listen();

@@ -23,6 +23,8 @@ export type RailRequest = {
   /** Restricts the request to one instance at one epoch. */
   readonly bind?: Bind;
   readonly traceparent?: string;
+  /** Replaces the generated request id. */
+  readonly id?: string;
 };
 
 type Sender = { readonly nc: NatsConnection; readonly caller: Caller; readonly name: string };

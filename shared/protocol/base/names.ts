@@ -43,6 +43,7 @@ export function spaceNames(space: string) {
       issued: `cotal_issued_${space}`, // Issuances.
       accepted: `cotal_accepted_${space}`, // Each credential's issuance.
       admission: `cotal_admission_${space}`,
+      workflow: `cotal_workflow_${space}`, // Programs, results and schedules of workflow runs.
       acl: `cotal_acl_${space}`, // Each lifecycle's read list.
       members: `cotal_members_${space}`, // Durable memberships, which drive fan-out.
       leases: `cotal_leases_${space}`,

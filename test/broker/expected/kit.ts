@@ -60,6 +60,7 @@ export const BUCKETS = [
   "issued",
   "accepted",
   "admission",
+  "workflow",
   "acl",
   "members",
   "leases",

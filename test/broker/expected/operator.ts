@@ -35,6 +35,7 @@ export function operator(who: Who): Expected[] {
           "history-purge",
         ),
         ...calls(who, "endpoint-assign"),
+        ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
         ...callsOf("auth", who, "actor-grant", "actor-narrow", "actor-revoke", "actor-list"),

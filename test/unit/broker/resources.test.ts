@@ -110,6 +110,7 @@ describe("PH.02 stream configuration", () => {
       "issued",
       "accepted",
       "admission",
+      "workflow",
       "acl",
       "members",
       "leases",
@@ -120,7 +121,7 @@ describe("PH.02 stream configuration", () => {
 
   test("W8.18: buckets are file-backed with history 1 and no reservation or rollup; only one has a marker TTL", () => {
     const buckets = all.filter(({ name }) => name.startsWith("KV_"));
-    expect(buckets).toHaveLength(13);
+    expect(buckets).toHaveLength(14);
     for (const bucket of buckets) {
       expect(bucket).toMatchObject({
         subjects: [`$KV.${bucket.name.slice("KV_".length)}.>`],
@@ -157,6 +158,7 @@ describe("PH.02 stream configuration", () => {
         "KV_cotal_membership",
         "KV_cotal_presence",
         "KV_cotal_records",
+        "KV_cotal_workflow",
       ].toSorted(),
     );
   });

@@ -334,6 +334,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
     [
       "operator",
       [
+        ...["run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
+          (command) => `pub cotal.main.ep.one.workflow.${command}.<me>.*`,
+        ),
         rail,
         ...[
           "space",
@@ -532,6 +535,8 @@ describe("the daemons' profiles", () => {
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",
       "membership-rw pub $JS.API.STREAM.MSG.DELETE.KV_cotal_membership_main",
+      "run-pruner pub $JS.API.STREAM.PURGE.KV_cotal_workflow_main",
+      "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
     ]);
@@ -650,7 +655,7 @@ describe("the daemons' profiles", () => {
       ({ row }) => row.op === "pub" && row.subject.includes(".provisioner.register."),
     );
     // A serving agent sends a request, and the provisioner checks what it may register.
-    expect(registering.map(({ name }) => name)).toEqual(["agent", "auth-server", "delivery"]);
+    expect(registering.map(({ name }) => name)).toEqual(["agent", "auth-server", "delivery", "workflow"]);
   });
 });
 
@@ -673,6 +678,8 @@ describe("PF.02 credential lifetimes", () => {
       "probe",
       "purger",
       "registrar",
+      "run-journal",
+      "run-pruner",
       "service",
       "session-caller",
       "store-upgrader",

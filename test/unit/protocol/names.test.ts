@@ -49,6 +49,7 @@ test("the streams and buckets of a space carry its name", () => {
       "presence",
       "records",
       "sessions",
+      "workflow",
     ].map((name) => `cotal_${name}_main`),
   );
 });

@@ -1,0 +1,135 @@
+/** Reads a run's journal through a temporary consumer, and checks that no record is missing (§14). */
+import { randomBytes } from "node:crypto";
+import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { API_TIMEOUT_MS, apiRequest } from "../../../shared/broker/api.ts";
+import { newInbox } from "../../../shared/broker/connection/inbox.ts";
+import { leaderLast } from "../../../shared/broker/storage/leader.ts";
+import type { JournalEntry } from "../../../shared/language/types.ts";
+import { jsApi, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { isObject, parseJson } from "../../../shared/protocol/base/json.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { generateNonce } from "../../../shared/protocol/base/principals.ts";
+import { Activation, journalSubject, replayConsumer } from "../../../shared/protocol/run/records.ts";
+import type { Store } from "./store.ts";
+
+export type Journal = {
+  readonly entries: JournalEntry[];
+  /** The latest takeover. */
+  activation: Activation | undefined;
+  /** The ordinal of the last record, or -1. */
+  high: number;
+  /** The stream sequence of the last record, or 0. */
+  lastSeq: number;
+  bytes: number;
+};
+
+const PULL = JSON.stringify({ batch: 1_000_000, max_bytes: 8 * 1024 * 1024, expires: API_TIMEOUT_MS * 1e6 });
+/** The status with which the broker ends a pull that has reached `max_bytes`. */
+const PULL_FULL = 409;
+const INACTIVE_NS = 30e9;
+const STEP_RECORD_FIELDS = 6;
+
+/** Reads the records after a stream sequence, by default all. Throws `failed-precondition` if they are damaged. */
+export async function readJournal(
+  { nc, space }: Store,
+  runId: string,
+  { after = 0, skipDamage = false } = {},
+): Promise<Journal> {
+  const [stream, subject] = [spaceNames(space).wfj, journalSubject(space, runId)];
+  const journal: Journal = { entries: [], activation: undefined, high: -1, lastSeq: after, bytes: 0 };
+  const last = await leaderLast(nc, stream, subject);
+  if (last === undefined || last.seq <= after) return journal;
+  const name = replayConsumer(runId, generateNonce(randomBytes));
+  await apiRequest(nc, jsApi.consumerCreate(stream, name), "read a journal", {
+    stream_name: stream,
+    config: {
+      name,
+      filter_subject: subject,
+      deliver_policy: "by_start_sequence",
+      opt_start_seq: after + 1,
+      ack_policy: "none",
+      mem_storage: true,
+      num_replicas: 1,
+      inactive_threshold: INACTIVE_NS,
+    },
+  });
+  try {
+    await pullThrough(nc, jsApi.next(stream, name), last.seq, (data) => {
+      const problem = addRecord(journal, runId, data, after > 0 || skipDamage);
+      if (problem !== undefined && !skipDamage) throw damagedJournal(problem);
+    });
+  } finally {
+    // If this fails, the broker deletes the idle consumer.
+    apiRequest(nc, jsApi.consumerDelete(stream, name), "read a journal").catch(() => undefined);
+  }
+  journal.lastSeq = last.seq;
+  return journal;
+}
+
+/** Returns what is wrong with the record, if anything. */
+function addRecord(journal: Journal, runId: string, data: Uint8Array, isPartial: boolean): string | undefined {
+  const record = parseJson(data);
+  if (!isObject(record) || record["v"] !== 1 || record["run"] !== runId) return "a record is invalid";
+  const n = isPartial ? Number(record["n"]) : journal.high + 1;
+  if (record["n"] !== n) return `record ${n} is missing`;
+  journal.high = n;
+  journal.bytes += data.length;
+  // Step records are checked by hand, because a schema would double the cost of a replay. The engine checks entries.
+  if (record["kind"] === "step" && isObject(record["entry"]) && Object.keys(record).length === STEP_RECORD_FIELDS) {
+    journal.entries.push(record["entry"] as JournalEntry);
+    return undefined;
+  }
+  journal.activation = Activation.safeParse(record).data;
+  return journal.activation === undefined ? `record ${n} is invalid` : undefined;
+}
+
+export function damagedJournal(reason: string): CotalError {
+  return notExecuted(
+    ErrorCode.FailedPrecondition,
+    `the run's journal is damaged: ${reason}`,
+    "continuing could repeat steps; cancel the run, or restore the space from a backup",
+  );
+}
+
+function pullThrough(
+  nc: NatsConnection,
+  pullSubject: string,
+  lastSeq: number,
+  onRecord: (data: Uint8Array) => void,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const inbox = newInbox(nc);
+    let count = 0;
+    const end = (error?: unknown): void => {
+      clearTimeout(stalled);
+      subscription.unsubscribe();
+      if (error === undefined) resolve();
+      else reject(toCotalError(error));
+    };
+    const interrupted = (): void => end(notExecuted(ErrorCode.Unavailable, "a journal read was cut off", "try again"));
+    const pull = (): void => {
+      stalled.refresh();
+      nc.publish(pullSubject, PULL, { reply: inbox });
+    };
+    const onMessage = (message: Msg): void => {
+      const ack = parseAck(message.reply);
+      if (ack === undefined) return message.headers?.code === PULL_FULL ? pull() : interrupted();
+      if (ack.consumerSequence !== (count += 1)) return interrupted();
+      onRecord(message.data);
+      if (ack.streamSequence >= lastSeq) end();
+    };
+    const subscription = nc.subscribe(inbox, {
+      callback: (error, message) => {
+        try {
+          if (error === null) onMessage(message);
+          else end(error);
+        } catch (thrown) {
+          end(thrown);
+        }
+      },
+    });
+    const stalled = setTimeout(interrupted, API_TIMEOUT_MS);
+    pull();
+  });
+}

@@ -1,0 +1,72 @@
+/**
+ * Takes over a run's journal and appends to it (§14).
+ *
+ * Invariants
+ * 1. Every append expects the previous one's sequence, so the first append after another host's takeover fails.
+ * 2. Appends are stored one at a time, in order. After one fails or is not acknowledged, all later ones fail.
+ */
+import { retryOnConflict } from "../../../shared/broker/errors.ts";
+import type { Writer } from "../../../shared/broker/storage/write.ts";
+import type { JournalEntry } from "../../../shared/language/types.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { type Driver, journalSubject, mayActivate } from "../../../shared/protocol/run/records.ts";
+import { type Journal, damagedJournal, readJournal } from "./journal-reader.ts";
+import type { Store } from "./store.ts";
+
+const ACTIVATION_ATTEMPTS = 8;
+
+export type JournalWriter = {
+  /** Everything stored so far, including this writer's appends. */
+  readonly stored: Readonly<Journal>;
+  /** Whether every append so far has been stored. */
+  readonly isIdle: () => boolean;
+  readonly append: (entry: JournalEntry) => Promise<void>;
+};
+
+export type Takeover = {
+  readonly runId: string;
+  readonly driver: Driver;
+  /** From the run's status record. */
+  readonly journalHigh: number;
+  /** Opens the run's own connection. It is called once, while the journal is being read. */
+  readonly connect: () => Promise<Writer>;
+  readonly now: () => number;
+};
+
+/** Reads the journal and appends an activation. Throws `expired` if a newer driver has taken over. */
+export function takeOverJournal(store: Store, takeover: Takeover): Promise<JournalWriter> {
+  const { runId: run, driver, journalHigh, now } = takeover;
+  const [stream, subject] = [spaceNames(store.space).wfj, journalSubject(store.space, run)];
+  const connecting = takeover.connect();
+  // A conflict means that the previous driver appended during the read.
+  return retryOnConflict(ACTIVATION_ATTEMPTS, async () => {
+    const [stored, writer] = await Promise.all([readJournal(store, run), connecting]);
+    if (stored.high < journalHigh) throw damagedJournal(`it ends at record ${stored.high} instead of ${journalHigh}`);
+    if (!mayActivate(driver, stored.activation)) throw notExecuted(ErrorCode.Expired, "another host drives this run");
+    const write = async (record: object): Promise<void> => {
+      const data = Buffer.from(JSON.stringify(record));
+      stored.lastSeq = await (stored.lastSeq === 0
+        ? writer.create(stream, subject, data)
+        : writer.cas(stream, subject, data, stored.lastSeq));
+      stored.high += 1;
+      stored.bytes += data.length;
+    };
+    const replayedTo = stored.lastSeq;
+    await write({ v: 1, kind: "activation", run, n: stored.high + 1, ...driver, replayedTo, at: now() });
+    let tail = Promise.resolve();
+    let expected = stored.high;
+    return {
+      stored,
+      isIdle: () => stored.high === expected,
+      append: (entry) => {
+        const n = (expected += 1);
+        tail = tail.then(async () => {
+          await write({ v: 1, kind: "step", run, n, at: now(), entry });
+          stored.entries.push(entry);
+        });
+        return tail;
+      },
+    };
+  });
+}

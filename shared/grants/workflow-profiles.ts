@@ -1,0 +1,73 @@
+/**
+ * NATS permissions of the workflow host.
+ *
+ * The host's own credential cannot append to a journal, post or call an endpoint. It gets those permissions one run at
+ * a time from the auth service.
+ */
+import { jsApi, kvAll, kvKey } from "../protocol/base/broker-subjects.ts";
+import { bucketStream, leaseGrant, spaceNames } from "../protocol/base/names.ts";
+import { spaceSubjects } from "../protocol/base/subjects.ts";
+import { DESCRIBE, EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
+import { RUN_RECORD_KINDS, hostPingSubject, journalSubject, runRecordKey } from "../protocol/run/records.ts";
+import type { HolderScope } from "./client-profiles.ts";
+import { ProvisionerCommand } from "./commands.ts";
+import { type ServeScope, inbox, serveRows } from "./daemon-profiles.ts";
+import { Account, type Row, pub, sub } from "./row.ts";
+import { WORKFLOW_COMMANDS } from "./run-grants.ts";
+import { runIdentityRows } from "./identity-grants.ts";
+import { StateCommand } from "../protocol/api/state-contract.ts";
+
+const { Front: front, Store: store } = Account;
+
+export function workflowRows(scope: ServeScope): Row[] {
+  const ep = endpointSubjects(scope.space);
+  return [
+    inbox(front, scope),
+    ...serveRows(scope, EndpointName.Workflow, [...WORKFLOW_COMMANDS, DESCRIBE]),
+    sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
+    pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, scope.holder), "service record"),
+    pub(
+      front,
+      ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, scope.holder),
+      "§13.6 checkpoints of runs",
+    ),
+    ...runIdentityRows(scope),
+    ...storeRows(scope),
+  ];
+}
+
+function storeRows(scope: HolderScope): Row[] {
+  const { space } = scope;
+  const { bucket, wfj, chat, epf } = spaceNames(space);
+  const { chatAll, epfAll } = spaceSubjects(space);
+  const workflow = bucketStream(bucket.workflow);
+  const buckets = [bucket.workflow, bucket.records, bucket.admission, bucket.acl, bucket.leases].map(bucketStream);
+  const watched = [chatAll, epfAll, ...[bucket.workflow, bucket.records].map(kvAll)];
+  return [
+    inbox(store, scope),
+    ...[...buckets, wfj, chat, epf].map((stream) => pub(store, jsApi.messageGet(stream), "§13.9 leader reads")),
+    ...watched.map((subject) => sub(store, subject, "notice what waiting runs wait for")),
+    pub(store, jsApi.streamInfo(chat), "read the start position of a wait"),
+    pub(store, jsApi.streamInfo(bucketStream(bucket.leases)), "read the broker's clock"),
+    pub(store, kvKey(bucket.leases, leaseGrant(EndpointName.Workflow)), "lease an instance id"),
+    pub(store, kvAll(bucket.workflow), "rows this daemon owns"),
+    pub(store, jsApi.directGet(workflow), "paged read of rows"),
+    ...RUN_RECORD_KINDS.map((kind) => pub(store, kvKey(bucket.records, runRecordKey(kind, ">")), "§14 run records")),
+    ...[jsApi.consumerCreate, jsApi.next, jsApi.consumerDelete].map((api) =>
+      pub(store, api(wfj, "*"), "§14 read journals"),
+    ),
+    ...[pub, sub].map((allow) => allow(store, hostPingSubject(space, ">"), "check that other hosts are running")),
+  ];
+}
+
+/** Allows appending to one run's journal. */
+export function runJournalRows(scope: HolderScope & { readonly runId: string }): Row[] {
+  return [inbox(store, scope), pub(store, journalSubject(scope.space, scope.runId), "§14 append to the run's journal")];
+}
+
+/** Allows deleting the journals and rows of finished runs. */
+export function runPrunerRows(scope: HolderScope): Row[] {
+  const { wfj, bucket } = spaceNames(scope.space);
+  const streams = [wfj, bucketStream(bucket.workflow)];
+  return [inbox(store, scope), ...streams.map((name) => pub(store, jsApi.streamPurge(name), "prune finished runs"))];
+}

@@ -1,0 +1,86 @@
+/** Rows of the workflow bucket, which holds what the wire records of a run have no fields for. */
+import { z } from "zod";
+import { digestHex } from "../base/canonical.ts";
+import { idToken } from "./records.ts";
+import { RunError, RunLogLine, RunSummary, Schedule } from "./shapes.ts";
+
+const count = z.int().nonnegative();
+
+export const workflowKey = {
+  states: "state.*",
+  state: (runId: string) => `state.${idToken(runId)}`,
+  data: (runId: string) => `data.${idToken(runId)}.>`,
+  program: (runId: string, hash: string) => `data.${idToken(runId)}.program.${digestHex(hash)}`,
+  output: (runId: string, hash: string) => `data.${idToken(runId)}.output.${digestHex(hash)}`,
+  retry: (runId: string, requestId: string) => `data.${idToken(runId)}.retry.${idToken(requestId)}`,
+  log: (runId: string) => `data.${idToken(runId)}.log`,
+  start: (id: string) => `start.${id}`,
+  schedules: "schedule.*.*",
+  schedule: (owner: string, name: string) => `schedule.${owner}.${idToken(name)}`,
+} as const;
+
+/** Selects stored messages after the sequence `after`. `post` narrows them to valid channel posts or direct messages. */
+export const Watch = z.object({
+  stream: z.string(),
+  filter: z.string(),
+  after: count,
+  post: z.object({ from: z.string().optional(), contains: z.string().optional() }).optional(),
+});
+export type Watch = z.infer<typeof Watch>;
+
+/** A condition that holds from the time `at`, or once any watched message exists. */
+export const Wake = z.object({ at: z.number().optional(), watches: z.array(Watch).optional() });
+export type Wake = z.infer<typeof Wake>;
+
+export const RunEnd = z.object({
+  state: z.enum(["completed", "failed", "cancelled"]),
+  at: count,
+  error: RunError.optional(),
+  by: z.string().optional(),
+});
+export type RunEnd = z.infer<typeof RunEnd>;
+
+/** Decides who drives a run and how it ended. Every change is a compare-and-set. */
+export const RunRow = z.looseObject({
+  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true }).shape,
+  v: z.literal(1),
+  /** Identifies the `StartRow`, if the run was started with a key. */
+  startId: z.string().optional(),
+  /** Increases each time a host claims the run. */
+  fencingToken: count,
+  host: z.string().optional(),
+  /** When to load a run that has no host. Absent means now. */
+  wake: Wake.optional(),
+  /** Keeps the run unloaded until this time, while a migration is checked. */
+  heldUntil: count.optional(),
+  /** The latest migration, and the pending steps that it dropped. The next driver cancels them. */
+  migration: z.object({ id: z.string(), by: z.string(), dropped: z.array(z.string()) }).optional(),
+  paused: RunError.optional(),
+  /** Consecutive failures of hosts to make progress, and the latest cause. */
+  retry: z.object({ failures: count, error: RunError }).optional(),
+  /** Set by a restore, until the run has a new identity. */
+  restored: z.boolean().optional(),
+  end: RunEnd.optional(),
+  /** True once an ended run's steps, agents and identity have been stopped. */
+  cleanedUp: z.boolean().optional(),
+});
+export type RunRow = z.infer<typeof RunRow>;
+
+export function summariseRun(row: RunRow): RunSummary {
+  const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, end, paused } = row;
+  const fixed = { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom };
+  if (end !== undefined) return { ...fixed, state: end.state, endedAt: end.at, error: end.error, cancelledBy: end.by };
+  if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
+  return { ...fixed, state: row.wake === undefined ? "running" : "waiting", error: row.retry?.error };
+}
+
+export const ProgramRow = z.object({ source: z.string(), input: z.unknown() });
+export type ProgramRow = z.infer<typeof ProgramRow>;
+export const OutputRow = z.object({ output: z.unknown() });
+export const LogRow = z.object({ lines: z.array(RunLogLine) });
+
+/** Binds a caller's start key to one run and to the digest of what was requested. */
+export const StartRow = z.object({ runId: z.string(), fingerprint: z.string() });
+
+export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, creatorUid: z.string() });
+export type ScheduleRow = z.infer<typeof ScheduleRow>;

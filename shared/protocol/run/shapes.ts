@@ -1,0 +1,210 @@
+/** Arguments and replies of the `workflow` endpoint. Times are epoch milliseconds. */
+import { z } from "zod";
+import { ID_TOKEN } from "../base/grammar.ts";
+
+const count = z.int().nonnegative();
+const runId = z.string().regex(ID_TOKEN);
+const label = z.string().min(1).max(200);
+const stepKey = z.string().min(1).max(8192);
+
+/** The longest that `run-show` waits for a run to end. */
+export const MAX_WAIT_MS = 10_000;
+
+/** `waiting` runs continue by themselves. A `paused` run needs a person to resume, migrate or cancel it. */
+export const RunState = z.enum(["running", "waiting", "paused", "completed", "failed", "cancelled"]);
+export type RunState = z.infer<typeof RunState>;
+
+export const isActive = (state: RunState): boolean => state === "running" || state === "waiting";
+
+/** Why a run or step failed, or why a run is paused. `code` is a language code such as `L4007`, or an `ErrorCode`. */
+export const RunError = z.object({
+  code: z.string(),
+  message: z.string(),
+  next: z.string().optional(),
+  line: count.optional(),
+  /** An excerpt of the source that marks the position. */
+  frame: z.string().optional(),
+});
+export type RunError = z.infer<typeof RunError>;
+
+export const RunSummary = z.object({
+  runId,
+  name: z.string(),
+  state: RunState,
+  /** `owner.actor`. */
+  startedBy: z.string(),
+  createdAt: count,
+  endedAt: count.optional(),
+  programHash: z.string(),
+  error: RunError.optional(),
+  cancelledBy: z.string().optional(),
+  /** The name of the schedule that started the run. */
+  schedule: z.string().optional(),
+  forkedFrom: z.object({ run: runId, step: z.string() }).optional(),
+});
+export type RunSummary = z.infer<typeof RunSummary>;
+
+export const RunLogLine = z.object({ id: z.string(), at: count, text: z.string() });
+export type RunLogLine = z.infer<typeof RunLogLine>;
+
+export const Run = RunSummary.extend({
+  /** The value passed to `cotal.output`. `null` until the run has completed. */
+  output: z.unknown(),
+  /** True if the run has ended but its agents and open steps are still being stopped. */
+  stopping: z.boolean(),
+  /** The most recent lines that the program wrote with `log`. */
+  log: z.array(RunLogLine),
+  program: z.object({ source: z.string(), input: z.unknown() }).optional(),
+});
+export type Run = z.infer<typeof Run>;
+
+export const StepState = z.enum(["pending", "ok", "failed", "cancelled", "refused"]);
+
+export const RunStep = z.object({
+  /** Identifies the step within its run, for example `/parallel:checks#0/b:lint/turn:fix#0`. */
+  key: z.string(),
+  /** The number of enclosing scopes. */
+  depth: count,
+  kind: z.string(),
+  name: z.string().optional(),
+  state: StepState,
+  /** The line of the program that started the step, from 1. */
+  line: count.optional(),
+  input: z.unknown().optional(),
+  result: z.unknown().optional(),
+  error: RunError.optional(),
+  startedAt: count,
+  endedAt: count.optional(),
+  /** When the step stops waiting. */
+  deadline: count.optional(),
+});
+export type RunStep = z.infer<typeof RunStep>;
+
+const program = {
+  source: z.string(),
+  /** Shown in listings and error positions. Usually the file name. */
+  name: label.optional(),
+  input: z.unknown().optional(),
+};
+
+export const StartArgs = z.strictObject({
+  ...program,
+  /** Starting again with the same key returns the same run, or `conflict` if the program or input differs. */
+  key: label.optional(),
+  /** Seeds `random()`. Default: the run id. */
+  seed: label.optional(),
+});
+export type StartArgs = z.infer<typeof StartArgs>;
+
+/** `created` is false if the key already belonged to a run. */
+export const Started = RunSummary.extend({ created: z.boolean() });
+export type Started = z.infer<typeof Started>;
+
+export const ListArgs = z.strictObject({
+  states: z.array(RunState).max(6).optional(),
+  /** Matches any part of a run's name. */
+  name: label.optional(),
+  schedule: label.optional(),
+  createdAfter: count.optional(),
+  limit: z.int().min(1).max(200).optional(),
+  cursor: label.optional(),
+});
+export type ListArgs = z.infer<typeof ListArgs>;
+
+/** Newest first. `cursor` is absent on the last page. */
+export const RunPage = z.object({ runs: z.array(RunSummary), total: count, cursor: z.string().optional() });
+export type RunPage = z.infer<typeof RunPage>;
+
+export const RunArgs = z.strictObject({ runId });
+
+export const ShowArgs = RunArgs.extend({
+  /** Waits up to this long for the run to end or pause. */
+  waitMs: count.max(MAX_WAIT_MS).optional(),
+  /** Includes the source and the input. */
+  program: z.boolean().optional(),
+});
+export type ShowArgs = z.infer<typeof ShowArgs>;
+
+export const StepsArgs = RunArgs.extend({
+  state: StepState.optional(),
+  /** The `position` of an earlier page. Returns only steps that have started or changed since, without inputs. */
+  changedAfter: count.optional(),
+  limit: z.int().min(1).max(1000).optional(),
+  cursor: count.optional(),
+});
+export type StepsArgs = z.infer<typeof StepsArgs>;
+
+/** In the order in which the steps started. `cursor` is absent on the last page. */
+export const StepPage = z.object({ steps: z.array(RunStep), total: count, cursor: count.optional(), position: count });
+export type StepPage = z.infer<typeof StepPage>;
+
+export const AnswerArgs = RunArgs.extend({
+  /** The checkpoint's name or step key. Not needed if only one is open. */
+  step: stepKey.optional(),
+  value: z.unknown().optional(),
+});
+export type AnswerArgs = z.infer<typeof AnswerArgs>;
+
+export const Answered = z.object({ runId, step: z.string(), by: z.string() });
+export type Answered = z.infer<typeof Answered>;
+
+export const CancelArgs = RunArgs.extend({ reason: label.optional() });
+
+export const MigrateArgs = RunArgs.extend({
+  source: z.string(),
+  /** Keys of recorded steps that the new program may drop, although that is rejected by default. */
+  overrides: z.array(stepKey).max(100).optional(),
+  /** Checks the migration without applying it. */
+  dryRun: z.boolean().optional(),
+});
+export type MigrateArgs = z.infer<typeof MigrateArgs>;
+
+/** `orphans` lists the keys of recorded steps that the new program does not reach. */
+export const Migrated = z.object({
+  runId,
+  programHash: z.string(),
+  applied: z.boolean(),
+  orphans: z.array(z.string()),
+});
+export type Migrated = z.infer<typeof Migrated>;
+
+export const ForkArgs = RunArgs.extend({
+  /** The name or key of the first step that the new run performs itself. */
+  step: stepKey,
+  /** Replaces the program. */
+  source: z.string().optional(),
+  key: label.optional(),
+});
+export type ForkArgs = z.infer<typeof ForkArgs>;
+
+export const PruneArgs = z.strictObject({ olderThanMs: count });
+export const Pruned = z.object({ pruned: count, remaining: count });
+
+export const ScheduleArgs = z.strictObject({ schedule: z.string().regex(ID_TOKEN) });
+
+export const ScheduleSetArgs = ScheduleArgs.extend({
+  ...program,
+  /** Five fields, or six starting with seconds. */
+  cron: label,
+  /** An IANA time zone. Default: UTC. */
+  timeZone: label.optional(),
+  /** Starts a run even while the previous one is unfinished. */
+  overlap: z.boolean().optional(),
+});
+export type ScheduleSetArgs = z.infer<typeof ScheduleSetArgs>;
+
+export const Schedule = z.object({
+  schedule: z.string(),
+  name: z.string(),
+  createdBy: z.string(),
+  cron: z.string(),
+  timeZone: z.string(),
+  overlap: z.boolean(),
+  nextAt: count.optional(),
+  lastRunId: runId.optional(),
+  /** Why the latest tick started no run. */
+  skipped: z.string().optional(),
+});
+export type Schedule = z.infer<typeof Schedule>;
+
+export const ScheduleList = z.object({ schedules: z.array(Schedule) });
