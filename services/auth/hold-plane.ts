@@ -97,7 +97,7 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
     ledger,
     connectionLiveness: (tuple) => connectionLiveness(store, tuple),
     // Runs before the claim is written, because it stores the scanners' connection IDs. `begin` runs if we win.
-    hold: async () => {
+    openConnections: async () => {
       const opened = await openScanners({
         space,
         open: (scans) => connectScanner(deps, scans),

@@ -61,7 +61,7 @@ export type ClaimDeps = {
   readonly ledger: LedgerStore;
   readonly connectionLiveness: (tuple: ConnectionTuple) => Promise<Liveness>;
   /** Opens the two connections whose IDs go in the claim row. */
-  readonly hold: () => Promise<ClaimConnections>;
+  readonly openConnections: () => Promise<ClaimConnections>;
   readonly onState: (state: ClaimState) => void;
   /** Starts the tasks that only the holder runs. They are stopped before the claim is released. */
   readonly whileHeld: () => Promise<HolderTasks>;
@@ -145,7 +145,7 @@ async function claimOnce(
   const obstacle = await checkCurrentHolder(deps, found?.value);
   if (obstacle !== undefined) report(obstacle);
   if (obstacle !== undefined || stopping.aborted) return false;
-  const connections = await deps.hold();
+  const connections = await deps.openConnections();
   let claimRow: Row<PlaneRow> | undefined;
   try {
     claimRow = await acquire(deps, found, connections);

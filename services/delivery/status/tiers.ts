@@ -51,7 +51,7 @@ export async function pendingAt(
   const found = await durableState(store, stream, durable);
   if (found === undefined) {
     const counts = await subjectCounts(store, stream, filter);
-    return { ...label, state: "missing", stored: counts.of.reduce((sum, [, messages]) => sum + messages, 0) };
+    return { ...label, state: "missing", stored: counts.bySubject.reduce((sum, [, messages]) => sum + messages, 0) };
   }
   const { waiting, out: handed, redelivered, deliveredAt, settledAt } = found;
   // `handed` counts unacknowledged deliveries. If there are any, the oldest pending message follows the ack floor.
@@ -77,7 +77,7 @@ export type Queues = { readonly queues: TierPending[]; readonly rolesLeft: Omitt
 /** Pending counts by role. `rolesLeft` counts omitted roles; `whole` is false if the broker truncated its list. */
 export async function queuesOf({ store, space }: DeliveryStatusDeps): Promise<Queues> {
   const { task } = spaceNames(space);
-  const { of, whole } = await subjectCounts(store, task, spaceSubjects(space).svcAll);
+  const { bySubject: of, isComplete: whole } = await subjectCounts(store, task, spaceSubjects(space).svcAll);
   const roles = new Set(
     of.flatMap(([subject]) => parseSubject(subject)?.rest ?? []).filter((role) => ROLE_TOKEN.test(role)),
   );

@@ -46,16 +46,16 @@ export async function previewLimits(
   const { maxAgeSeconds, maxPerSubject } = limits;
   const countFrom = config["allow_direct"] === true ? directCount : consumerCount;
   const since = maxAgeSeconds === null ? undefined : (nowMs ?? atMs) - maxAgeSeconds * 1000;
-  const toCheck = since === undefined ? [] : counts.of.slice(0, maxAgeChecks);
+  const toCheck = since === undefined ? [] : counts.bySubject.slice(0, maxAgeChecks);
   const recentCounts = new Map<string, number>();
   await mapConcurrent(toCheck, CONCURRENCY, async ([subject]) => {
     recentCounts.set(subject, await countFrom(nc, stream, subject, since ?? 0));
   });
-  const subjects = counts.of.flatMap(([subject, stored]) => {
+  const subjects = counts.bySubject.flatMap(([subject, stored]) => {
     const kept = Math.min(stored, maxPerSubject ?? stored, recentCounts.get(subject) ?? stored);
     return kept === stored ? [] : [{ subject, messages: stored - kept, kept }];
   });
-  const whole = counts.whole && (since === undefined || toCheck.length === counts.of.length);
+  const whole = counts.isComplete && (since === undefined || toCheck.length === counts.bySubject.length);
   return { subjects: subjects.toSorted((a, b) => b.messages - a.messages), whole };
 }
 

@@ -5,9 +5,9 @@ import { apiRequest, numberIn, objectIn } from "../api.ts";
 
 export type SubjectCounts = {
   /** Most messages first. */
-  readonly of: readonly (readonly [subject: string, messages: number])[];
+  readonly bySubject: readonly (readonly [subject: string, messages: number])[];
   /** False if the list was truncated at the broker's limit of 100,000 subjects per response. */
-  readonly whole: boolean;
+  readonly isComplete: boolean;
 };
 
 export async function subjectCounts(nc: NatsConnection, stream: string, filter: string): Promise<SubjectCounts> {
@@ -16,5 +16,5 @@ export async function subjectCounts(nc: NatsConnection, stream: string, filter: 
   const { subjects } = objectIn(response, "state");
   const of = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
   const total = response["total"] === undefined ? of.length : numberIn(response, "total");
-  return { of, whole: total <= of.length };
+  return { bySubject: of, isComplete: total <= of.length };
 }

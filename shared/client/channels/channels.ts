@@ -101,7 +101,7 @@ export function createChannels(options: ChannelsOptions): Channels {
   ): boolean => {
     if (delivery.from === options.hidden) return false;
     const key = seenKey(delivery);
-    const hold = key === undefined ? undefined : inFlight.take(key, () => state.isMember);
+    const hold = key === undefined ? undefined : inFlight.track(key, () => state.isMember);
     if (key !== undefined && hold === undefined) {
       events.count("duplicates");
       return false;

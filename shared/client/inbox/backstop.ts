@@ -80,7 +80,7 @@ export function createBackstop(options: BackstopOptions): Backstop {
         events.count("duplicates");
         return false;
       }
-      const handle = inFlight.take(key, ALWAYS_EXPECTS_COPY, hold);
+      const handle = inFlight.track(key, ALWAYS_EXPECTS_COPY, hold);
       // The application has already handled the post.
       if (handle === undefined) {
         hold.ack();

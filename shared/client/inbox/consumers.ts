@@ -106,7 +106,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       ...(isRoleQueue && taker !== undefined ? { requiresTake: taker } : {}),
       deliver: (item, hold) => {
         // `sort` labels the delivery service's notices that a role request was taken. It passes every message on.
-        if (rail === "dm") return notices.sort(item, enqueue);
+        if (rail === "dm") return notices.verify(item, enqueue);
         if (!isRoleQueue) return enqueue(item);
         if (taker === undefined) {
           // An open space needs no claim. This gate only skips queued requests that `pauseRole` has since NAKed.

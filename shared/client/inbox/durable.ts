@@ -124,7 +124,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     const { key } = keys;
     const receipt: AckSubject = { subject: reply, info: ack, epoch: options.requiresTake?.epoch() };
     // A duplicate of a message that is not handled yet. Both are acknowledged together.
-    if (holds.join(keys, receipt)) {
+    if (holds.mergeRedelivery(keys, receipt)) {
       events.count("duplicates");
       return undefined;
     }
@@ -133,7 +133,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
       publish(reply, AckBody.Ack);
       return ack.pending;
     }
-    const hold = holds.take(keys, receipt, read.delivery.message.id, {
+    const hold = holds.track(keys, receipt, read.delivery.message.id, {
       requiresTake: options.requiresTake !== undefined,
     });
     // We are stopping, but an earlier pull still fetched this message. Return it to the broker.

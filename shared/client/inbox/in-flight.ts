@@ -19,7 +19,7 @@ export type InFlightMessages = {
    * Starts tracking a message, or returns `undefined` for a duplicate. `hold` is its durable copy, if that arrived
    * first; `expectsCopy` says whether one will come.
    */
-  readonly take: (key: string, expectsCopy: () => boolean, hold?: Hold) => AckHandle | undefined;
+  readonly track: (key: string, expectsCopy: () => boolean, hold?: Hold) => AckHandle | undefined;
   /** Attaches a durable copy. Returns false if the message is not in flight. */
   readonly attach: (key: string, hold: Hold) => boolean;
 };
@@ -27,7 +27,7 @@ export type InFlightMessages = {
 export function createInFlightMessages(seen: Seen): InFlightMessages {
   const byKey = new Map<string, InFlightMessage>();
   return {
-    take: (key, expectsCopy, hold) => {
+    track: (key, expectsCopy, hold) => {
       if (byKey.has(key) || seen.has(key)) return undefined;
       const message = new InFlightMessage({ key, expectsCopy, byKey, seen }, hold);
       byKey.set(key, message);
@@ -59,13 +59,13 @@ class InFlightMessage implements AckHandle {
     this.holds = hold === undefined ? [] : [hold];
   }
   /** Registers the item shown to the application, so that redeliveries of any copy update its `deliveries`. */
-  counts(item: DeliveryCount): void {
+  trackDeliveries(item: DeliveryCount): void {
     this.#shown = item;
-    for (const copy of this.holds) copy.counts(item);
+    for (const copy of this.holds) copy.trackDeliveries(item);
   }
   attach(hold: Hold): void {
     this.holds.push(hold);
-    if (this.#shown !== undefined) hold.counts(this.#shown);
+    if (this.#shown !== undefined) hold.trackDeliveries(this.#shown);
   }
   ack(): void {
     if (this.#isOver(true)) for (const copy of this.holds) copy.ack();

@@ -20,18 +20,18 @@ export type Hold = {
   /** Stream sequence of the first delivery. */
   readonly seq: number;
   /** Registers the inbox item whose `deliveries` field is updated on each redelivery. */
-  counts(shown: DeliveryCount): void;
+  trackDeliveries(shown: DeliveryCount): void;
   ack(): void;
   nak(delayMs: number): void;
   settled(): boolean;
   /** Returns the stream sequence and delivery count of the latest delivery. */
-  copy(): HeldCopy;
+  latestDelivery(): HeldCopy;
   /** False once the ack wait may have expired. */
   isAlive(): boolean;
   /** Restarts the ack wait immediately. */
   renew(): void;
   /** Starts automatic renewal of a role request. Call it when the claimed request goes to the application. */
-  shown(): void;
+  startRenewing(): void;
   /** Stops tracking the message without notifying the broker. */
   forget(): void;
 };
@@ -65,14 +65,14 @@ export type Identity = { readonly key: string | undefined; readonly same: string
 
 export type Holds = {
   /** Starts tracking a delivery. `label` is its message id. `requiresTake` marks a role request not yet claimed. */
-  readonly take: (
+  readonly track: (
     identity: Identity,
     receipt: AckSubject,
     label: string,
     how?: { readonly requiresTake: boolean },
   ) => Hold;
   /** Merges a redelivery. Returns false if the message is not held. */
-  readonly join: (identity: Identity, receipt: AckSubject) => boolean;
+  readonly mergeRedelivery: (identity: Identity, receipt: AckSubject) => boolean;
   readonly size: () => number;
   readonly nakAll: () => void;
   /** Stops renewing. */
@@ -118,7 +118,7 @@ class MessageHold implements Hold {
     this.#copy = held;
     this.#operations = operations;
   }
-  counts(shown: DeliveryCount): void {
+  trackDeliveries(shown: DeliveryCount): void {
     this.#copy.shown = shown;
     updateDeliveryCount(this.#copy);
   }
@@ -131,7 +131,7 @@ class MessageHold implements Hold {
   settled(): boolean {
     return this.#copy.settled;
   }
-  copy(): HeldCopy {
+  latestDelivery(): HeldCopy {
     return this.#copy.newest;
   }
   isAlive(): boolean {
@@ -140,7 +140,7 @@ class MessageHold implements Hold {
   renew(): void {
     this.#operations.renew(this.#copy);
   }
-  shown(): void {
+  startRenewing(): void {
     this.#copy.unshown = false;
   }
   forget(): void {
@@ -221,7 +221,7 @@ export function createHolds(options: HoldsOptions): Holds {
   };
 
   return {
-    take: (identity, receipt, label, { requiresTake } = { requiresTake: false }) => {
+    track: (identity, receipt, label, { requiresTake } = { requiresTake: false }) => {
       const held: HeldMessage = {
         identity,
         label,
@@ -239,7 +239,7 @@ export function createHolds(options: HoldsOptions): Holds {
       byIdentity.set(identity.same, held);
       return new MessageHold(held, operations);
     },
-    join: (identity, receipt) => {
+    mergeRedelivery: (identity, receipt) => {
       const held = byIdentity.get(identity.same);
       if (held === undefined) return false;
       recordDelivery(held, receipt);

@@ -13,7 +13,7 @@ import type { InboxItem, Notice } from "../inbox/item.ts";
 /** Reads the principal of each service. Omitted if the space has no services. */
 type ReadServicePrincipals = () => Promise<Readonly<Record<string, string>>>;
 
-export type NoticeVerifier = { readonly sort: (item: InboxItem, deliver: (item: InboxItem) => void) => void };
+export type NoticeVerifier = { readonly verify: (item: InboxItem, deliver: (item: InboxItem) => void) => void };
 
 const DELIVERY_ACTOR = "delivery";
 
@@ -29,7 +29,7 @@ export function createNoticeVerifier(daemons: ReadServicePrincipals | undefined)
       },
     ));
   return {
-    sort: (item, deliver) => {
+    verify: (item, deliver) => {
       const notice = item.kind === "dm" ? noticeIn(item) : undefined;
       if (notice === undefined || daemons === undefined) return deliver(item);
       void deliveryPrincipal(daemons).then((id) =>

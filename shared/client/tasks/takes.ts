@@ -123,7 +123,7 @@ export function createTaker(options: TakerOptions): Taker {
     if (cause !== undefined) return retryLater(cause);
     if (hold.settled()) return "gone";
     // NAK only if the queue was recreated since this delivery. The redelivery has the new epoch, so this cannot loop.
-    if (hold.copy().epoch === epoch) hold.forget();
+    if (hold.latestDelivery().epoch === epoch) hold.forget();
     else hold.nak(0);
     return "gone";
   };
@@ -137,7 +137,7 @@ export function createTaker(options: TakerOptions): Taker {
         hold.forget();
         return "gone";
       }
-      const delivery = hold.copy();
+      const delivery = hold.latestDelivery();
       const sent = { link: disconnectCount, ...delivery };
       hold.renew();
       const outcome = await rail.ask({ seq: delivery.seq, id, count: delivery.count, epoch: delivery.epoch ?? "" });
@@ -148,10 +148,10 @@ export function createTaker(options: TakerOptions): Taker {
       if (outcome.kind === "failed") return retryLater(outcome.cause);
       if (outcome.reply.ok) {
         markHealthy();
-        const { seq, count } = hold.copy();
+        const { seq, count } = hold.latestDelivery();
         // Take it again if a disconnect, a redelivery or the end of the ack wait came before the reply (invariant 1).
         if (sent.link !== disconnectCount || seq !== sent.seq || count !== sent.count || !hold.isAlive()) continue;
-        hold.shown();
+        hold.startRenewing();
         return "show";
       }
       const { code } = outcome.reply;

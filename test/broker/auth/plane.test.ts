@@ -285,7 +285,7 @@ describe("one plane per space", () => {
       claimId,
       ledger: ledger(),
       connectionLiveness: (tuple) => connectionLiveness(store, tuple),
-      hold,
+      openConnections: hold,
       onState: ({ kind }) => said.push(kind),
       whileHeld: () => {
         serving += 1;
@@ -375,7 +375,7 @@ describe("one plane per space", () => {
       claimId: generateLifecycleUid(randomBytes),
       ledger: ledger(),
       connectionLiveness: () => Promise.resolve(CHECK_RESULTS.unknown),
-      hold: () => Promise.reject(new Error("it must not come to this")),
+      openConnections: () => Promise.reject(new Error("it must not come to this")),
       onState: ({ kind }) => said.push(kind),
       whileHeld: () => Promise.reject(new Error("it must not come to this")),
       now: Date.now,

@@ -49,7 +49,7 @@ function claimOn(ledger: MemoryLedger, over: Partial<ClaimDeps> = {}): Rig {
     claimId: CLAIM,
     ledger: ledger.store(),
     connectionLiveness: () => Promise.resolve(GONE),
-    hold: () => Promise.resolve(holding(done)),
+    openConnections: () => Promise.resolve(holding(done)),
     onState: (state) => said.push(state),
     whileHeld: () => {
       done.push("duty");
@@ -136,7 +136,7 @@ describe("acquiring the claim", () => {
         looks += 1;
         return Promise.resolve(CHECK_RESULTS[found[cid] ?? "unknown"]);
       },
-      hold: () => Promise.reject(new Error("it must not come to this")),
+      openConnections: () => Promise.reject(new Error("it must not come to this")),
     });
     await eventually(
       () => looks,
@@ -153,7 +153,7 @@ describe("acquiring the claim", () => {
     const ledger = memoryLedger();
     const done: string[] = [];
     const rig = claimOn(ledger, {
-      hold: () => {
+      openConnections: () => {
         ledger.put("auth", "plane", row());
         return Promise.resolve(holding(done));
       },
@@ -192,7 +192,7 @@ describe("losing the claim", () => {
     const heldAtEnd: boolean[] = [];
     let opened = 0;
     const rig = claimOn(ledger, {
-      hold: () => Promise.resolve(holding([], (opened += 1) === 1 ? first : new Promise(() => undefined))),
+      openConnections: () => Promise.resolve(holding([], (opened += 1) === 1 ? first : new Promise(() => undefined))),
       whileHeld: () =>
         Promise.resolve({
           ended: never,
@@ -228,7 +228,8 @@ describe("losing the claim", () => {
     const rig = claimOn(ledger, {
       ledger: { ...store, cas },
       connectionLiveness: () => Promise.resolve(CHECK_RESULTS.unknown),
-      hold: () => Promise.resolve(holding([], (held += 1) === 1 ? Promise.resolve("its server crashed") : undefined)),
+      openConnections: () =>
+        Promise.resolve(holding([], (held += 1) === 1 ? Promise.resolve("its server crashed") : undefined)),
     });
     await eventually(
       () => rig.said.filter(({ kind }) => kind === "held").length,
@@ -243,7 +244,8 @@ describe("losing the claim", () => {
   test("PI.02 keeps the claim while a scanner cannot be closed", async () => {
     const ledger = memoryLedger();
     const rig = claimOn(ledger, {
-      hold: () => Promise.resolve({ ...holding([]), close: () => Promise.reject(new Error("it does not close")) }),
+      openConnections: () =>
+        Promise.resolve({ ...holding([]), close: () => Promise.reject(new Error("it does not close")) }),
     });
     await saying(rig, "held");
     await rig.stop();
@@ -256,7 +258,7 @@ describe("losing the claim", () => {
     const done: string[] = [];
     let opened = 0;
     const rig = claimOn(ledger, {
-      hold: () => Promise.resolve({ ...holding(done), freshMs: (opened += 1) === 1 ? 5 : HOUR }),
+      openConnections: () => Promise.resolve({ ...holding(done), freshMs: (opened += 1) === 1 ? 5 : HOUR }),
       retryMs: HOUR,
     });
     await eventually(

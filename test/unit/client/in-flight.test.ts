@@ -8,16 +8,16 @@ function hold(deliveries = 1) {
   const said: string[] = [];
   const made: Hold = {
     seq: 1,
-    counts: (shown) => {
+    trackDeliveries: (shown) => {
       shown.deliveries = Math.max(shown.deliveries, deliveries);
     },
     ack: () => void said.push("ack"),
     nak: (delayMs) => void said.push(`nak ${delayMs}`),
     settled: () => said.length > 0,
-    copy: () => ({ seq: 1, count: deliveries, epoch: undefined }),
+    latestDelivery: () => ({ seq: 1, count: deliveries, epoch: undefined }),
     isAlive: () => true,
     renew: () => undefined,
-    shown: () => undefined,
+    startRenewing: () => undefined,
     forget: () => undefined,
   };
   return { made, said };
@@ -28,18 +28,18 @@ const notOwed = (): boolean => false;
 describe("W4.09 in-flight messages", () => {
   test("an in-flight or handled message is not delivered again", () => {
     const hands = createInFlightMessages(createSeen());
-    const first = hands.take("a", owed);
-    expect(hands.take("a", owed)).toBeUndefined();
+    const first = hands.track("a", owed);
+    expect(hands.track("a", owed)).toBeUndefined();
     first?.ack();
-    expect(hands.take("a", owed)).toBeUndefined();
-    expect(hands.take("b", owed)).toBeDefined();
+    expect(hands.track("a", owed)).toBeUndefined();
+    expect(hands.track("b", owed)).toBeDefined();
   });
 
   test("a durable copy that comes meanwhile is acknowledged with it, and not before", () => {
     const hands = createInFlightMessages(createSeen());
-    const item = hands.take("a", owed);
+    const item = hands.track("a", owed);
     const shown = { deliveries: 1 };
-    item?.counts(shown);
+    item?.trackDeliveries(shown);
     const copy = hold(3);
     expect(hands.attach("a", copy.made)).toBe(true);
     expect(copy.said).toEqual([]);
@@ -53,13 +53,13 @@ describe("W4.09 in-flight messages", () => {
   test("a released message is redelivered only if it has a durable copy", () => {
     const seen = createSeen();
     const hands = createInFlightMessages(seen);
-    hands.take("owed", owed)?.nak(0);
-    expect(hands.take("owed", owed)).toBeDefined();
-    hands.take("live", notOwed)?.nak(0);
-    expect(hands.take("live", notOwed)).toBeUndefined();
+    hands.track("owed", owed)?.nak(0);
+    expect(hands.track("owed", owed)).toBeDefined();
+    hands.track("live", notOwed)?.nak(0);
+    expect(hands.track("live", notOwed)).toBeUndefined();
     const copy = hold();
-    hands.take("held", notOwed, copy.made)?.nak(7);
+    hands.track("held", notOwed, copy.made)?.nak(7);
     expect(copy.said).toEqual(["nak 7"]);
-    expect(hands.take("held", notOwed)).toBeDefined();
+    expect(hands.track("held", notOwed)).toBeDefined();
   });
 });

@@ -144,7 +144,7 @@ describe("unacknowledged copies", () => {
 
   test("W8.16: are renewed within the ack wait, but not after it may have expired", async () => {
     const { holds, sent, clock, lapsed } = hands();
-    holds.take({ key: "k", same: "k" }, { subject: "r1", info }, "m");
+    holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");
     clock.now = 25;
     await pause(30);
     expect(sent).toEqual(["r1 +WPI"]);
@@ -159,7 +159,7 @@ describe("unacknowledged copies", () => {
 
   test("no renewal counts while the connection is down", async () => {
     const { holds, sent, clock, lapsed } = hands(false);
-    holds.take({ key: "k", same: "k" }, { subject: "r1", info }, "m");
+    holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");
     clock.now = 30;
     await pause(30);
     clock.now = 61;
@@ -171,13 +171,16 @@ describe("unacknowledged copies", () => {
 
   test("a duplicate is settled once, with the first copy", () => {
     const { holds, sent } = hands();
-    const hold = holds.take({ key: "k", same: "k" }, { subject: "r1", info }, "m");
+    const hold = holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");
     const shown = { deliveries: 1 };
-    hold.counts(shown);
+    hold.trackDeliveries(shown);
     expect(
-      holds.join({ key: "k", same: "k" }, { subject: "r2", info: { ...info, streamSequence: 9, deliveryCount: 2 } }),
+      holds.mergeRedelivery(
+        { key: "k", same: "k" },
+        { subject: "r2", info: { ...info, streamSequence: 9, deliveryCount: 2 } },
+      ),
     ).toBe(true);
-    expect(holds.join({ key: undefined, same: "other" }, { subject: "r3", info })).toBe(false);
+    expect(holds.mergeRedelivery({ key: undefined, same: "other" }, { subject: "r3", info })).toBe(false);
     expect(shown.deliveries).toBe(2);
     hold.ack();
     hold.nak(0);

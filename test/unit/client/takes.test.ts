@@ -106,8 +106,8 @@ function rig() {
     ready: () => ready,
     /** Delivers a copy. */
     arrives: (id: string, seq: number, count = 1): Hold | undefined => {
-      if (holds.join(identity(id), receipt(seq, count))) return undefined;
-      const hold = holds.take(identity(id), receipt(seq, count), id, { requiresTake: true });
+      if (holds.mergeRedelivery(identity(id), receipt(seq, count))) return undefined;
+      const hold = holds.track(identity(id), receipt(seq, count), id, { requiresTake: true });
       mailbox.pushGated(taker.gateFor(hold, id), id);
       return hold;
     },
