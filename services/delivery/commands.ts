@@ -6,7 +6,7 @@ import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/error
 import { DELIVERY_CLUSTER } from "../../shared/protocol/api/delivery-contract.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/serve/serve.ts";
 import type { Anycast } from "./anycast/anycast.ts";
-import { listMemberships } from "./fanout/commands.ts";
+import { listMemberships } from "./fanout/list-memberships.ts";
 import { isSwept } from "./fanout/sweep-status.ts";
 import type { Groups } from "./fanout/groups.ts";
 import { deliveryStatus } from "./status/command.ts";

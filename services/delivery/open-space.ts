@@ -19,7 +19,7 @@ import { serveDelivery } from "./endpoint.ts";
 import { superviseGroups } from "./fanout/groups.ts";
 import { openFeed } from "./feed/open-feed.ts";
 import { readDeliveryKeys } from "./keys.ts";
-import { createLivenessTracker, holderOf } from "./liveness/plane.ts";
+import { createLivenessTracker, holderOf } from "./liveness/held-groups.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { storedAcl } from "./mediator/read-list.ts";
 import { createCredentialReload } from "./reload.ts";

@@ -13,7 +13,7 @@ import pLimit from "p-limit";
 import { type RandomBytes, generateNonce } from "../../../shared/protocol/base/principals.ts";
 import { LIVE_QUEUE, Plane, isReplyUnder, spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
 import type { LivenessAnswer, ResponderState } from "../../../shared/protocol/chat/liveness.ts";
-import { reasonToDropRequest } from "../requests-only.ts";
+import { reasonToDropRequest } from "../forged-requests.ts";
 
 export type LivenessOptions = {
   readonly nc: NatsConnection;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { DaemonSpaceFile } from "../../../shared/trust/space-file.ts";
 import { createFeedBucket } from "../../../services/delivery/feed/bucket.ts";
 import { type Feed, type FeedEvent, startFeed } from "../../../services/delivery/feed/feed.ts";
-import { holderOf } from "../../../services/delivery/liveness/plane.ts";
+import { holderOf } from "../../../services/delivery/liveness/held-groups.ts";
 import { createGather } from "../../../shared/broker/cluster/gather.ts";
 import { streamState } from "../../../shared/broker/streams/ensure.ts";
 import { allRows } from "../../../shared/broker/storage/reads.ts";

@@ -1,6 +1,6 @@
 /** The delivery service derives its liveness from its lease rows (§6.1). */
 import { describe, expect, test } from "vitest";
-import { holderOf } from "../../../services/delivery/liveness/plane.ts";
+import { holderOf } from "../../../services/delivery/liveness/held-groups.ts";
 import { type ObservedLease, livenessStateFromLeases } from "../../../services/delivery/liveness/verdict.ts";
 import type { ResponderState } from "../../../shared/protocol/chat/liveness.ts";
 
