@@ -12,7 +12,7 @@
 import type { DeliveryCount, Hold } from "./unacknowledged.ts";
 import type { Seen } from "./seen.ts";
 
-export type AckHandle = Pick<Hold, "counts" | "ack" | "nak">;
+export type AckHandle = Pick<Hold, "trackDeliveries" | "ack" | "nak">;
 
 export type InFlightMessages = {
   /**
