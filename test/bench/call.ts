@@ -62,7 +62,7 @@ const METRICS = {
   floorRate: { metric: "call_floor_rate", unit: "1/s", note: `${IN_FLIGHT} at once` },
   rate: { metric: "call_rate", unit: "1/s", note: `${IN_FLIGHT} at once; bare: the same with nc.request` },
   rate4: { metric: "call_rate_4", unit: "1/s", note: "the same with four servers" },
-  describe: { metric: "describe_ms", unit: "ms", note: "asked anew each time; bare: one request" },
+  describe: { metric: "describe_ms", unit: "ms", note: "requested each time; bare: one request" },
   resolve: { metric: "resolve_ms", unit: "ms", note: "cold: describe, fetch, verify; bare: one request" },
   cached: { metric: "resolve_cached_ms", unit: "ms" },
   scatter: { metric: "scatter_100_ms", unit: "ms", note: "registry read included; bare: 100 replies to one request" },

@@ -81,7 +81,7 @@ const tripleOf = ({ view: { principal, uid } }: Minted): string => `${principal.
 const nonceOf = (): string => `N_${randomBytes(16).toString("hex")}`;
 
 /** A valid request that adds a note. */
-const lawful = (): Record<string, unknown> => ({
+const valid = (): Record<string, unknown> => ({
   v: 1,
   id: `r-${nonceOf()}`,
   op: { endpoint: ENDPOINT, command: "note", ...digests["note"] },
@@ -139,10 +139,7 @@ describe("PI.07 an endpoint", () => {
   });
 
   test("PI.07 W132.10 replies once on the derived subject, ignoring the reply target", async () => {
-    const { nonce, answer } = await sent(
-      { ...lawful(), reply: "stolen.a", replyTo: "stolen.b" },
-      { reply: "stolen.c" },
-    );
+    const { nonce, answer } = await sent({ ...valid(), reply: "stolen.a", replyTo: "stolen.b" }, { reply: "stolen.c" });
     noted += 1;
     expect(answer?.body).toMatchObject({ ok: true });
     expect(answer?.subject).toBe(`cotal.main.ep.reply.${AT}.${instanceId}.1.${tripleOf(carol)}.${nonce}`);
@@ -201,7 +198,7 @@ describe("PI.07 an endpoint", () => {
           .map((fault) => fault.wrong()),
       ) as object;
       for (const over of [wrong(), after]) {
-        const { answer } = await sent({ ...lawful(), ...over });
+        const { answer } = await sent({ ...valid(), ...over });
         expect(answer?.body).toMatchObject({ ok: false, error: { code, outcome: "not-executed" } });
       }
       await expectNothingDone();
@@ -210,7 +207,7 @@ describe("PI.07 an endpoint", () => {
 
   test("PI.07 W133.12 discards a stored copy unread", async () => {
     const names = ["Nats-Stream", "nats-subject", "NATS-SEQUENCE", "Nats-Time-Stamp"];
-    const heard = await Promise.all(names.map((name) => sent(lawful(), { headers: { [name]: "" } })));
+    const heard = await Promise.all(names.map((name) => sent(valid(), { headers: { [name]: "" } })));
     expect(heard.map(({ answer }) => answer)).toEqual(names.map(() => undefined));
     await expectNothingDone();
   });
@@ -231,12 +228,12 @@ describe("PI.07 an endpoint", () => {
       `cotal.main.ep.inst.${AT}.${instanceId}.note.self.${me}`,
       `cotal.main.ep.reply.${AT}.${instanceId}.1.${me}`,
     ].flatMap((head): Probe[] => [
-      { op: "pub", subject: `${head}.${nonceOf()}`, data: JSON.stringify(lawful()) },
-      { op: "pub", subject: `${head}.x.${nonceOf()}`, data: JSON.stringify(lawful()) },
+      { op: "pub", subject: `${head}.${nonceOf()}`, data: JSON.stringify(valid()) },
+      { op: "pub", subject: `${head}.x.${nonceOf()}`, data: JSON.stringify(valid()) },
     ]);
     expect(await prober.refused(wrong)).toEqual(wrong);
     const { answer } = await sent({
-      ...lawful(),
+      ...valid(),
       caller: "admin",
       capabilities: ["admin"],
       auth: "everything",

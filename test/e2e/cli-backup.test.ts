@@ -181,7 +181,7 @@ async function messagesOf(nc: NatsConnection): Promise<Map<string, string[]>> {
 const mintedFile = new Map<string, string>();
 
 /** Mints a credential in the restored space. */
-async function mintAnew(actor: string, ...more: string[]): Promise<string> {
+async function mintAgain(actor: string, ...more: string[]): Promise<string> {
   const known = mintedFile.get(actor);
   if (known !== undefined) return known;
   const file = join(folder, `${actor}.creds`);
@@ -251,24 +251,24 @@ describe("A.07 a restored space", () => {
   test("W81.13 clears request records and delivers a taken request as new, at the same sequence", async () => {
     const nc = await store2();
     expect(await dump(nc, "KV_cotal_anycast_main")).toEqual([]);
-    const asker = await sessionOf(await mintAnew("speaker"));
+    const requester = await sessionOf(await mintAgain("speaker"));
     const [done, taken, waiting] = before.requests;
-    expect(await asker.asked.status(done ?? { seq: 0 })).toMatchObject({ state: "unknown" });
-    expect(await asker.asked.status(taken ?? { seq: 0 })).toMatchObject({ state: "waiting", seq: taken?.seq });
-    expect(await asker.asked.status(waiting ?? { seq: 0 })).toMatchObject({ state: "waiting" });
-    const holder = await sessionOf(await mintAnew("worker", "--role", "work"));
+    expect(await requester.asked.status(done ?? { seq: 0 })).toMatchObject({ state: "unknown" });
+    expect(await requester.asked.status(taken ?? { seq: 0 })).toMatchObject({ state: "waiting", seq: taken?.seq });
+    expect(await requester.asked.status(waiting ?? { seq: 0 })).toMatchObject({ state: "waiting" });
+    const holder = await sessionOf(await mintAgain("worker", "--role", "work"));
     const again = await take(holder, 2);
     expect(texts(again)).toEqual(["taken", "waiting"]);
-    expect(await asker.asked.status(taken ?? { seq: 0 })).toMatchObject({ state: "taken" });
+    expect(await requester.asked.status(taken ?? { seq: 0 })).toMatchObject({ state: "taken" });
     const [{ created }, records] = [await streamState(nc, "TASK_main"), await dump(nc, "KV_cotal_anycast_main")];
     const epoch = created.replaceAll(/[^0-9A-Za-z]/g, "");
     expect(records.filter(({ subject }) => subject.includes(`.r.${epoch}.`)).length).toBe(records.length);
-    await Promise.all([asker.close(), holder.close()]);
+    await Promise.all([requester.close(), holder.close()]);
   });
 
   test("keeps memberships and delivers pending copies once, in order", async () => {
     const nc = await store2();
-    const member = await sessionOf(await mintAnew("away"));
+    const member = await sessionOf(await mintAgain("away"));
     expect(dotForm(member.me.principal)).toBe(dotForm(before.away.view.principal));
     expect(member.me.uid).not.toBe(before.away.view.uid);
     expect(await rowsOf(nc, member.me)).toEqual(before.memberships);
@@ -276,21 +276,21 @@ describe("A.07 a restored space", () => {
     const owed: InboxItem[] = await take(member, before.owed.length + 1);
     expect(texts(owed.filter(({ kind }) => kind === "chat"))).toEqual(before.owed);
     expect(texts(owed.filter(({ kind }) => kind === "dm"))).toEqual(["unread"]);
-    const speaker = await sessionOf(await mintAnew("speaker"));
+    const speaker = await sessionOf(await mintAgain("speaker"));
     await speaker.send("d1", "after the restore");
     expect(texts(await take(member, 1))).toEqual(["after the restore"]);
     await Promise.all([member.close(), speaker.close()]);
   });
 
   test("redelivers from the first unacknowledged copy", async () => {
-    const member = await sessionOf(await mintAnew("gap"));
+    const member = await sessionOf(await mintAgain("gap"));
     await member.join("d2", { replay: false });
     expect(texts(await take(member, GAP.length))).toEqual(GAP);
     await member.close();
   });
 
   test("W131.06 does not revive a retired actor or its inbox", async () => {
-    const one = await sessionOf(await mintAnew("ended"));
+    const one = await sessionOf(await mintAgain("ended"));
     await one.listen();
     const info = await api(await store2(), `CONSUMER.INFO.DM_main.dm_${one.me.principal.owner}-ended-${one.me.uid}`);
     expect(info).toMatchObject({ num_pending: 0, delivered: { consumer_seq: 0 } });

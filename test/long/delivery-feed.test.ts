@@ -234,7 +234,7 @@ describe("W8.19 hostile clients", () => {
       hears(nc, pattern);
     nc.subscribe("cotal.main.chat.*.*.>");
     await Promise.all([nameless.flush(), nc.flush()]);
-    await seen("what is lawful", "ok.one", mallory, (member) => member?.live.join() === ">,ok.one");
+    await seen("what is valid", "ok.one", mallory, (member) => member?.live.join() === ">,ok.one");
     const row = JSON.parse((await stored()).get(idOf(mallory)) ?? "{}") as { live: string[] };
     expect(row.live).toEqual([">", "ok.one"]);
     await until("the gap is told", async () => {

@@ -16,16 +16,16 @@ let space: TestSpace;
 let delivery: DeliveryService;
 let sessions: Sessions;
 let store: NatsConnection;
-let asker: TestSession;
+let requester: TestSession;
 
 beforeAll(async () => {
   space = await startSpace();
   delivery = startDeliveryService(space);
   sessions = sessionsOf(space);
   store = await space.store();
-  asker = await sessions.minted({ actor: "asker" });
+  requester = await sessions.minted({ actor: "requester" });
   await delivery.ready();
-  await until("it is bound", async () => (await asker.liveness("delivery")).responder === "bound");
+  await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound");
 }, 60_000);
 afterAll(async () => {
   await sessions.closeAll();
@@ -51,14 +51,14 @@ const row = (change: object) =>
 describe("W61.02 W61.03 W61.04 query and reply", () => {
   test("W61.02 W61.04 replies under the request subject with only plane, verdict and instance", async () => {
     const root = await frontRoot(space, "main");
-    const me = asker.me.id;
+    const me = requester.me.id;
     const seen: string[] = [];
     const all = root.subscribe("cotal.main.live.>");
     void (async () => {
       for await (const message of all) seen.push(`${message.subject} ${message.reply ?? ""} ${message.string()}`);
     })();
     await root.flush();
-    expect(await asker.liveness("delivery")).toMatchObject({ responder: "bound" });
+    expect(await requester.liveness("delivery")).toMatchObject({ responder: "bound" });
     await until("both are seen", () => seen.length === 2);
     const [asked = "", answered = ""] = seen;
     const nonce = /^cotal\.main\.live\.delivery\.(\S+) cotal\.main\.live\.delivery\.(\S+)\.reply\.([\w-]{22,64}) $/;
@@ -68,7 +68,7 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
     expect(Object.keys(body).toSorted()).toEqual(["instance", "plane", "responder"]);
     expect(body).toMatchObject({ plane: "delivery", responder: "bound" });
     seen.length = 0;
-    await asker.liveness("delivery");
+    await requester.liveness("delivery");
     await until("both are seen", () => seen.length === 2);
     expect(seen[0]).not.toBe(asked);
     all.unsubscribe();
@@ -77,7 +77,7 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
 
   test("W61.03 drops and counts queries with a foreign or missing reply target", async () => {
     const root = await frontRoot(space, "main");
-    const subject = `cotal.main.live.delivery.${asker.me.id}`;
+    const subject = `cotal.main.live.delivery.${requester.me.id}`;
     for (const reply of [
       "cotal.main.inst.x",
       `${subject}.reply`,
@@ -97,7 +97,7 @@ describe("W61.02 W61.03 W61.04 query and reply", () => {
 
 describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
   test("W61.07 its own lease is bound, unready or absent is unbound, another's is stale, and unreadable is unknown", async () => {
-    const asked = async () => (await asker.liveness("delivery")).responder;
+    const asked = async () => (await requester.liveness("delivery")).responder;
     const bound = () => until("it is bound", async () => (await asked()) === "bound", 40_000);
     // It reads the current row, before a renewal notices the change.
     const seen: string[] = [];
@@ -115,7 +115,7 @@ describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
     await put(store, LEASE, row({}));
     // After losing the lease it stops serving, and the broker reports no responders.
     await until("nobody serves", async () => {
-      const grade = await asker.liveness("delivery");
+      const grade = await requester.liveness("delivery");
       return grade.responder === "unbound" && grade.instance === undefined;
     });
     await put(store, LEASE, "", { "KV-Operation": "DEL" });
@@ -128,7 +128,7 @@ describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
       await until(
         "it is bound",
         async () => {
-          const grade = await asker.liveness("delivery").catch(() => undefined);
+          const grade = await requester.liveness("delivery").catch(() => undefined);
           instance = grade?.responder === "bound" ? grade.instance : undefined;
           return instance !== undefined;
         },
@@ -142,7 +142,7 @@ describe("W61.05 W61.07 W61.08 the daemon's verdict", () => {
     await space.broker.restart();
     const second = await bound();
     await delivery.kill("SIGTERM");
-    expect(await asker.liveness("delivery")).toEqual({ responder: "unbound" });
+    expect(await requester.liveness("delivery")).toEqual({ responder: "unbound" });
     delivery.restart();
     await delivery.ready();
     const third = await bound();
@@ -155,16 +155,16 @@ describe("W61.09 W61.01 the client's verdict", () => {
   test("W61.09 a frozen daemon is unknown, and a killed one is unbound", async () => {
     stopProcess(delivery.pid());
     try {
-      expect(await asker.liveness("delivery")).toEqual({ responder: "unknown" });
+      expect(await requester.liveness("delivery")).toEqual({ responder: "unknown" });
     } finally {
       process.kill(delivery.pid(), "SIGCONT");
     }
-    await until("it is bound", async () => (await asker.liveness("delivery")).responder === "bound", 30_000);
+    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound", 30_000);
     await delivery.kill("SIGKILL");
     // The broker learns of it a moment later than we do.
     const graded = new Set<string>();
     await until("the broker says so", async () => {
-      const { responder } = await asker.liveness("delivery");
+      const { responder } = await requester.liveness("delivery");
       graded.add(responder);
       return responder === "unbound";
     });
@@ -186,8 +186,8 @@ describe("W61.09 W61.01 the client's verdict", () => {
       callback: (_, { subject }) => void published.push(subject),
     });
     await root.flush();
-    await expect(asker.liveness("auth" as "manager")).rejects.toMatchObject({ code: "bad-request" });
-    expect(await asker.liveness("manager")).toEqual({ responder: "unknown" });
+    await expect(requester.liveness("auth" as "manager")).rejects.toMatchObject({ code: "bad-request" });
+    expect(await requester.liveness("manager")).toEqual({ responder: "unknown" });
     await root.flush();
     expect(published.filter((subject) => subject.includes(".auth."))).toEqual([]);
     live.unsubscribe();
@@ -196,7 +196,7 @@ describe("W61.09 W61.01 the client's verdict", () => {
 
   test("W61.11 two daemons answer as distinct instances, one per query", async () => {
     // Only the lease holder serves, so two overlap only during a handover.
-    await until("it is bound", async () => (await asker.liveness("delivery")).responder === "bound", 40_000);
+    await until("it is bound", async () => (await requester.liveness("delivery")).responder === "bound", 40_000);
     const root = await frontRoot(space, "main");
     const two = root.subscribe("cotal.main.live.delivery.*.*", {
       queue: "live.delivery",
@@ -206,7 +206,7 @@ describe("W61.09 W61.01 the client's verdict", () => {
     });
     await root.flush();
     const instances = new Set<string>();
-    for (let at = 0; at < 60; at += 1) instances.add((await asker.liveness("delivery")).instance ?? "");
+    for (let at = 0; at < 60; at += 1) instances.add((await requester.liveness("delivery")).instance ?? "");
     expect(instances.has("two")).toBe(true);
     expect(instances.size).toBe(2);
     two.unsubscribe();

@@ -40,7 +40,7 @@ export const EPOCH = 3;
 export const rails = endpointSubjects(SPACE);
 
 /** A caller of each rail. */
-export const legacy: Caller = { principal: principal(OPEN_OWNER, "asker"), uid: generateLifecycleUid(randomBytes) };
+export const legacy: Caller = { principal: principal(OPEN_OWNER, "requester"), uid: generateLifecycleUid(randomBytes) };
 export const issued: Caller = { ...legacy, generation: "0123456789abcdef0123456789abcdef" };
 
 const read = { class: "ephemeral", effect: "read" } as const;
@@ -175,7 +175,7 @@ export function bodyOf(command: string, caller: Caller = legacy): Record<string,
     class: "ephemeral",
     replyExpected: true,
     args: { n: 1 },
-    from: { id: dotForm(caller.principal), name: "asker" },
+    from: { id: dotForm(caller.principal), name: "requester" },
     deadlineMs: 5000,
   };
 }

@@ -107,12 +107,12 @@ describe("accepted connections", () => {
     };
     const client = await login();
     const prober = createProber(client);
-    const lawful = [
+    const valid = [
       ...(minted?.pub.allow ?? []).map((entry) => ({ op: "pub" as const, subject: literal(entry) })),
       ...(minted?.sub.allow ?? []).map((entry) => subscription(entry)),
     ];
-    expect(lawful.length).toBeGreaterThan(5);
-    expect(await prober.refused(lawful)).toEqual([]);
+    expect(valid.length).toBeGreaterThan(5);
+    expect(await prober.refused(valid)).toEqual([]);
     // The same subjects for another actor, space and inbox.
     const neighbour = (subject: string): string =>
       [
@@ -121,7 +121,7 @@ describe("accepted connections", () => {
         ["main", "rival"],
       ].reduce((now, [from = "", to = ""]) => (now === subject ? now.replaceAll(from, to) : now), subject);
     const foreign = [
-      ...lawful.map((probe) => ({ ...probe, subject: neighbour(probe.subject) })),
+      ...valid.map((probe) => ({ ...probe, subject: neighbour(probe.subject) })),
       ...(minted?.sub.deny ?? []).map((subject) => ({ op: "sub" as const, subject })),
       { op: "sub" as const, subject: ">" },
       { op: "pub" as const, subject: "$SYS.REQ.USER.INFO" },

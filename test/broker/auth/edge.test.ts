@@ -498,8 +498,8 @@ describe("junk on the callout's subject", () => {
   test("2,000 invalid requests cause no reply, crash, write or leak", async () => {
     const open = await startBroker();
     onTestFinished(() => open.stop());
-    const [responder, asker] = await Promise.all([connect({ servers: open.url }), connect({ servers: open.url })]);
-    clients.push(responder, asker);
+    const [responder, requester] = await Promise.all([connect({ servers: open.url }), connect({ servers: open.url })]);
+    clients.push(responder, requester);
     const { by } = broker.space("main");
     const space = await serve("main", {}, { nc: responder });
     const server = keyFromSeed(Buffer.from(createServer().getSeed()).toString());
@@ -525,9 +525,9 @@ describe("junk on the callout's subject", () => {
     const heap = heapMiB();
     for (let n = 0; n < 2000; n += 1) {
       const bytes = pick([noise, () => sealed(noise()), () => request("x", "y"), () => new Uint8Array()])();
-      asker.publish(sys.userAuth, bytes, pick([{}, { headers: header }]));
+      requester.publish(sys.userAuth, bytes, pick([{}, { headers: header }]));
     }
-    await asker.flush();
+    await requester.flush();
     await vi.waitFor(() => expect(space.verdicts.length).toBe(2000), 10_000);
     expect(heapMiB() - heap).toBeLessThan(20);
     expect(new Set(space.verdicts.map(({ kind }) => kind))).toEqual(new Set(["unreadable"]));
@@ -540,7 +540,7 @@ describe("junk on the callout's subject", () => {
     ];
     const read = await Promise.all(
       answers.map(async ([token, name]) => {
-        const answer = await asker.request(sys.userAuth, sealed(request(token, name)), {
+        const answer = await requester.request(sys.userAuth, sealed(request(token, name)), {
           timeout: 5000,
           headers: header,
         });

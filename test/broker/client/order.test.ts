@@ -36,10 +36,10 @@ test("W4.12: each sender's posts of a channel keep their order, whatever lies be
 
 test("W4.12: a reply that comes before its question is shown, and so is the question after it", async () => {
   const reader = await sessions.minted({ actor: "late_reader" });
-  const asker = await sessions.minted({ actor: "asker" });
+  const requester = await sessions.minted({ actor: "requester" });
   const helper = await sessions.minted({ actor: "helper" });
   await helper.dm(reader.me.id, "the answer", { replyTo: "question-1" });
-  await asker.dm(reader.me.id, "the question", { replyTo: "nothing-that-exists" });
+  await requester.dm(reader.me.id, "the question", { replyTo: "nothing-that-exists" });
   const items = await take(reader, 2);
   expect(items.map(({ text, replyTo }) => ({ text, replyTo }))).toEqual([
     { text: "the answer", replyTo: "question-1" },

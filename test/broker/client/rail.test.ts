@@ -32,7 +32,7 @@ const instanceId = generateLifecycleUid(randomBytes);
 const rails = endpointSubjects(SPACE);
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let call: Call;
 let served: ServedEvent[] = [];
@@ -105,16 +105,16 @@ function startServing(nc: NatsConnection, concurrency = 16, perCaller = concurre
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await dial("asker");
+  requester = await dial("requester");
   server = await dial("server");
   endpoint = await startServing(server.nc);
   call = createCaller({
-    nc: asker.nc,
+    nc: requester.nc,
     space: SPACE,
     caller: me,
     name: "caller",
-    inboxPrefix: asker.inboxPrefix,
-    denials: watchDenials(asker.nc),
+    inboxPrefix: requester.inboxPrefix,
+    denials: watchDenials(requester.nc),
     random: randomBytes,
     digests: (_, name) => pins(name),
   });
@@ -123,7 +123,7 @@ afterEach(() => {
   served = [];
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -152,10 +152,10 @@ async function raw(
     deadlineMs: 5000,
     ...over,
   };
-  const sub = asker.nc.subscribe(rails.replyTo(me, nonce), { max: 1 });
+  const sub = requester.nc.subscribe(rails.replyTo(me, nonce), { max: 1 });
   const sent = headers();
   if (extra !== undefined) sent.set(extra, "");
-  asker.nc.publish(subject, text ?? JSON.stringify(body), extra === undefined ? {} : { headers: sent });
+  requester.nc.publish(subject, text ?? JSON.stringify(body), extra === undefined ? {} : { headers: sent });
   const timer = setTimeout(() => sub.unsubscribe(), 600);
   try {
     for await (const message of sub) return EndpointReply.parse(message.json());
@@ -248,8 +248,8 @@ describe("server replies", () => {
 
   test("derives the reply subject from the request subject only", async () => {
     const nonce = generateNonce(randomBytes);
-    const theft = asker.nc.subscribe("elsewhere.>");
-    const reply = asker.nc.subscribe(rails.replyTo(me, nonce), { max: 1 });
+    const theft = requester.nc.subscribe("elsewhere.>");
+    const reply = requester.nc.subscribe(rails.replyTo(me, nonce), { max: 1 });
     const body = {
       v: 1,
       id: "r2",
@@ -260,7 +260,7 @@ describe("server replies", () => {
       from: { id: dotForm(me.principal), name: "c" },
       deadlineMs: 1000,
     };
-    asker.nc.publish(rails.one("clerk", "echo", me, nonce), JSON.stringify(body), { reply: "elsewhere.here" });
+    requester.nc.publish(rails.one("clerk", "echo", me, nonce), JSON.stringify(body), { reply: "elsewhere.here" });
     const [message] = await all(reply);
     expect(message?.subject).toContain(`.${instanceId}.3.`);
     theft.unsubscribe();
@@ -355,12 +355,12 @@ describe("call outcomes", () => {
       .poll(() => failure(call("clerk", "echo", { say: "more" }, { deadlineMs: 1000 })))
       .toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
     const other = createCaller({
-      nc: asker.nc,
+      nc: requester.nc,
       space: SPACE,
       caller: { principal: principal(OPEN_OWNER, "other"), uid: generateLifecycleUid(randomBytes) },
       name: "other",
-      inboxPrefix: asker.inboxPrefix,
-      denials: watchDenials(asker.nc),
+      inboxPrefix: requester.inboxPrefix,
+      denials: watchDenials(requester.nc),
       random: randomBytes,
       digests: (_, name) => pins(name),
     });

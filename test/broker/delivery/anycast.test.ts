@@ -240,12 +240,12 @@ test("W5.10 W3.09 ignores takes, queries and deliveries that carry stored-messag
       }
     }
   }
-  const lawful = Object.entries(rails).map(([subject, data]) => ({ ...asked(subject), data }));
-  for (const { subject, reply, data } of lawful) bob.nc.publish(subject, data, { reply });
+  const valid = Object.entries(rails).map(([subject, data]) => ({ ...asked(subject), data }));
+  for (const { subject, reply, data } of valid) bob.nc.publish(subject, data, { reply });
   await until("both are answered", () => heard.every(({ messages }) => messages.length > 0));
   // This reply arrives after any replies to the earlier requests.
   expect(await bob.take(body)).toBe("ok");
-  expect(heard.map((one) => one.subjects()[0])).toEqual(lawful.map(({ reply }) => reply));
+  expect(heard.map((one) => one.subjects()[0])).toEqual(valid.map(({ reply }) => reply));
   // The observer has its own connection, which may receive that reply later.
   await root.flush();
   await expect.poll(() => heard.map(({ messages }) => messages.length)).toEqual([2, 1]);

@@ -411,10 +411,10 @@ describe("§4 tracing a sent message", () => {
 
 describe("§8.1 tracing a role request", () => {
   test("reports waiting, then the holder, even after the request leaves the queue", async () => {
-    const asker = await space.mint({ actor: "t20_asker", ...all });
+    const requester = await space.mint({ actor: "t20_requester", ...all });
     const holder = await space.mint({ actor: "t20_holder", ...all, role: "smith" });
-    const sent = await (await again(asker)).ask("smith", "forge it");
-    expect(await trace(asker, { id: sent.id })).toMatchObject([
+    const sent = await (await again(requester)).ask("smith", "forge it");
+    expect(await trace(requester, { id: sent.id })).toMatchObject([
       { kind: "ask", seq: sent.seq, role: "smith", queue: "waiting", request: { state: "waiting" } },
     ]);
     const session = await again(holder);
@@ -422,33 +422,35 @@ describe("§8.1 tracing a role request", () => {
     const item = await inbox.next();
     expect(item.value?.text).toBe("forge it");
     const taken = { state: "taken", taker: { id: idOf(holder) } };
-    expect(await trace(asker, { id: sent.id })).toMatchObject([{ queue: "handed", request: taken }]);
+    expect(await trace(requester, { id: sent.id })).toMatchObject([{ queue: "handed", request: taken }]);
     item.value?.ack();
-    const queue = async () => (await trace(asker, { id: sent.id }))[0]?.["queue"];
+    const queue = async () => (await trace(requester, { id: sent.id }))[0]?.["queue"];
     await until("it is off the queue", async () => (await queue()) === "off");
     const off = [{ kind: "ask", seq: sent.seq, role: "smith", queue: "off", request: taken }];
-    expect(await trace(asker, { id: sent.id })).toMatchObject(off);
-    expect(await trace(asker, { id: sent.id, kind: "ask", seq: sent.seq })).toMatchObject(off);
+    expect(await trace(requester, { id: sent.id })).toMatchObject(off);
+    expect(await trace(requester, { id: sent.id, kind: "ask", seq: sent.seq })).toMatchObject(off);
     expect(await trace(holder, { id: sent.id })).toEqual([]);
     await inbox.return?.();
   }, 30_000);
 
   test("reports that an ungranted role has no queue", async () => {
-    const asker = await space.mint({ actor: "t21_asker", ...all });
-    const sent = await (await again(asker)).ask("nobodys", "hello?");
+    const requester = await space.mint({ actor: "t21_requester", ...all });
+    const sent = await (await again(requester)).ask("nobodys", "hello?");
     const { queues, rolesLeft } = await pending();
     expect(rolesLeft).toEqual({ roles: 0, whole: true });
     expect((await cli(["pending", ...at])).out).not.toContain("that are not shown");
     expect(queues).toContainEqual({ tier: "role", role: "nobodys", state: "missing", stored: 1 });
-    expect(await trace(asker, { id: sent.id })).toMatchObject([{ queue: "missing", request: { state: "waiting" } }]);
+    expect(await trace(requester, { id: sent.id })).toMatchObject([
+      { queue: "missing", request: { state: "waiting" } },
+    ]);
   }, 30_000);
 
   test("made-up roles do not hide real ones, and omitted roles are counted", async () => {
-    const asker = await again(await space.mint({ actor: "t22_asker", ...all }));
+    const requester = await again(await space.mint({ actor: "t22_requester", ...all }));
     await space.mint({ actor: "t22_holder", ...all, role: "t22_real" });
-    await asker.ask("t22_real", "one");
+    await requester.ask("t22_real", "one");
     const madeUp = Array.from({ length: 130 }, (_, n) => `t22_made_up${n}`);
-    await Promise.all(madeUp.flatMap((role) => [asker.ask(role, "a"), asker.ask(role, "b")]));
+    await Promise.all(madeUp.flatMap((role) => [requester.ask(role, "a"), requester.ask(role, "b")]));
     const { queues = [], rolesLeft } = await pending();
     expect(queues.filter(({ role }) => role === "t22_real")).toMatchObject([{ state: "known", waiting: 1 }]);
     expect(queues).toHaveLength(128);

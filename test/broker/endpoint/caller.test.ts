@@ -33,7 +33,7 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let rig: CallerRig;
 let foreign: Foreign;
@@ -41,13 +41,13 @@ const told: RegistryData = { artifacts: artifactsOf(contract), endpoints: [] };
 
 /** The server's handler, which tests replace. */
 let behaviour: Record<string, Behaviour> = {};
-const lawful: Record<string, Behaviour> = {
+const valid: Record<string, Behaviour> = {
   look: ({ request }) => ({ seen: (request.args as { at: string }).at }),
   put: () => null,
   nudge: () => null,
 };
 const acting = (name: string): Behaviour => {
-  return (received) => (behaviour[name] ?? lawful[name])?.(received);
+  return (received) => (behaviour[name] ?? valid[name])?.(received);
 };
 
 const startClerk = (more: { readonly instanceId?: string; readonly epoch?: number } = {}): Promise<Foreign> =>
@@ -62,17 +62,17 @@ const startClerk = (more: { readonly instanceId?: string; readonly epoch?: numbe
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   await startReads(server.nc, SPACE, told);
   foreign = await startClerk();
-  rig = callerOn(asker.nc, asker.inboxPrefix);
+  rig = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(() => {
   behaviour = {};
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -119,12 +119,12 @@ describe("requests", () => {
 
   test("W133.02: the built-in caller pins the digests that the services serve", async () => {
     const call = createCaller({
-      nc: asker.nc,
+      nc: requester.nc,
       space: SPACE,
       caller: me,
       name: "caller",
-      inboxPrefix: asker.inboxPrefix,
-      denials: watchDenials(asker.nc),
+      inboxPrefix: requester.inboxPrefix,
+      denials: watchDenials(requester.nc),
       random: randomBytes,
     });
     const auth = await startForeign({
@@ -145,8 +145,8 @@ describe("requests", () => {
   });
 
   test("W132.06: subscribes to a unique nonce subject before publishing", async () => {
-    const { nc, steps } = traced(asker.nc);
-    const own = callerOn(nc, asker.inboxPrefix);
+    const { nc, steps } = traced(requester.nc);
+    const own = callerOn(nc, requester.inboxPrefix);
     await Promise.all([1, 2, 3].map((n) => own.client.call(ENDPOINT, "look", { at: String(n) })));
     const requests = steps.filter(([what]) => what === "publish").map(([, subject]) => parseRequestSubject(subject));
     const nonces = requests.map((request) => request?.nonce ?? "");
@@ -206,7 +206,7 @@ describe("requests", () => {
   });
 
   test("W6.12: does not call a peer with no protocol version", async () => {
-    const old = callerOn(asker.nc, asker.inboxPrefix, {
+    const old = callerOn(requester.nc, requester.inboxPrefix, {
       peer: ({ actor }) =>
         Promise.resolve(actor === "old" ? {} : actor === "new" ? { protocolVersion: "0.5" } : undefined),
     });
@@ -235,7 +235,7 @@ describe("failure outcomes", () => {
       space: SPACE,
       endpoint: "com.acme.short",
       contract,
-      commands: lawful,
+      commands: valid,
     });
     await rig.client.call("com.acme.short", "look", { at: "1" });
     await short.stop();
@@ -247,7 +247,7 @@ describe("failure outcomes", () => {
   });
 
   test("W133.09: callers sharing a connection each get their own broker status", async () => {
-    const rigs = [1, 2, 3].map(() => callerOn(asker.nc, asker.inboxPrefix));
+    const rigs = [1, 2, 3].map(() => callerOn(requester.nc, requester.inboxPrefix));
     for (const { client } of [...rigs, ...rigs.toReversed()]) {
       expect(await failure(client.call("com.acme.nobody", "look", {}))).toMatchObject({ code: "unavailable" });
     }
@@ -353,7 +353,7 @@ describe("failure outcomes", () => {
   });
 
   test("rejects calls above the concurrency limit locally as resource-exhausted", async () => {
-    const narrow = callerOn(asker.nc, asker.inboxPrefix, { rail: { maxPending: 3 } });
+    const narrow = callerOn(requester.nc, requester.inboxPrefix, { rail: { maxPending: 3 } });
     await narrow.client.resolve(ENDPOINT, "put");
     const release: (() => void)[] = [];
     behaviour = {
@@ -401,7 +401,7 @@ describe("failure outcomes", () => {
 
 describe("incarnations", () => {
   test("W132.12: rejects a superseded incarnation's reply and keeps its outcome", async () => {
-    const own = callerOn(asker.nc, asker.inboxPrefix);
+    const own = callerOn(requester.nc, requester.inboxPrefix);
     await own.client.call(ENDPOINT, "look", { at: "x" });
     behaviour = {
       look: ({ answer }) => {
@@ -458,7 +458,7 @@ describe("incarnations", () => {
   });
 
   test("rebinds to a described instance once, if nothing ran", async () => {
-    const own = callerOn(asker.nc, asker.inboxPrefix);
+    const own = callerOn(requester.nc, requester.inboxPrefix);
     await own.client.resolve(ENDPOINT, "put");
     await foreign.stop();
     const successor = await startClerk({ instanceId: foreign.instanceId, epoch: 9 });
@@ -505,8 +505,8 @@ describe("cast", () => {
   });
 
   test("W135.02: an answer to a cast reaches nobody", async () => {
-    const { nc, steps } = traced(asker.nc);
-    const own = callerOn(nc, asker.inboxPrefix);
+    const { nc, steps } = traced(requester.nc);
+    const own = callerOn(nc, requester.inboxPrefix);
     await own.client.resolve(ENDPOINT, "put");
     const from = steps.length;
     await own.client.cast(ENDPOINT, "put", { at: "x" });

@@ -81,11 +81,11 @@ describe("static credentials", () => {
   const heard = (taps: readonly Tap[]): string[] => taps.flatMap((one) => one.subjects());
 
   test("PD.06 W10.05 a granted command reaches the server and gets a reply", async () => {
-    const asker = await space.mint({ actor: "asker", capabilities: [ECHO] });
-    const me = personOf(asker);
+    const requester = await space.mint({ actor: "requester", capabilities: [ECHO] });
+    const me = personOf(requester);
     const { nc: server, scope } = await serving(me.owner);
     const taps = await hearing(scope, server, "say");
-    const nc = await space.connect(asker);
+    const nc = await space.connect(requester);
     const answers = await tap(nc, rails.replyGrant({ principal: me, uid: me.uid }));
     const asked = address("one", "com_example_echo", "say", me).subject;
     nc.publish(asked, "hello");
@@ -111,14 +111,14 @@ describe("static credentials", () => {
   });
 
   test("W132.08 PD.06 denies other endpoints, commands, modes, callers and routes", async () => {
-    const asker = await space.mint({ actor: "narrow", capabilities: [ECHO] });
-    const me = personOf(asker);
+    const requester = await space.mint({ actor: "narrow", capabilities: [ECHO] });
+    const me = personOf(requester);
     const sibling = personOf(await space.mint({ actor: "sibling" }));
     const stranger = personOf(await space.mint({ actor: "stranger", owner: "others" }));
-    const prober = createProber(await space.connect(asker));
+    const prober = createProber(await space.connect(requester));
     const echo = (command: string, who = me) => address("one", "com_example_echo", command, who);
-    const lawful = [echo("say"), echo("stop.self"), echo(`stop.owner.${me.owner}`), echo("describe")];
-    expect(await prober.refused(lawful)).toEqual([]);
+    const valid = [echo("say"), echo("stop.self"), echo(`stop.owner.${me.owner}`), echo("describe")];
+    expect(await prober.refused(valid)).toEqual([]);
     const wrong = [
       ...["say", "stop.self", `stop.owner.${me.owner}`].map((command) =>
         address("one", "com_example_job", command, me),

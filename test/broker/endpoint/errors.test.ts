@@ -22,7 +22,7 @@ const REFUSER = defineCluster({
 const refuser = compileContract([REFUSER], createValidators());
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let desk: Desk;
 let client: EndpointClient;
@@ -34,7 +34,7 @@ const traces: unknown[] = [];
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   desk = await startDesk(server.nc);
   await startDesk(server.nc, {
@@ -49,7 +49,7 @@ beforeAll(async () => {
     }),
   });
   await startReads(server.nc, SPACE, { artifacts: artifactsOf(refuser), endpoints: [] });
-  const { rail } = callerOn(asker.nc, asker.inboxPrefix, { rail: { space: SPACE } });
+  const { rail } = callerOn(requester.nc, requester.inboxPrefix, { rail: { space: SPACE } });
   client = createEndpointClient({ rail });
 });
 beforeEach(() => {
@@ -58,7 +58,7 @@ beforeEach(() => {
   traces.length = 0;
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -149,7 +149,7 @@ test("W133.06 passes optional trace context to the handler on calls and casts", 
 
 describe("W133.01 one field at a time", () => {
   const op = { endpoint: "com.acme.desk", command: "put" };
-  const from = { id: "local.asker", name: "asker" };
+  const from = { id: "local.requester", name: "requester" };
   const cases: readonly (readonly [what: string, over: object, code: string])[] = [
     ["v", { v: undefined }, "unsupported-version"],
     ["v", { v: 0 }, "unsupported-version"],
@@ -181,9 +181,9 @@ describe("W133.01 one field at a time", () => {
     ["args", { args: [] }, "bad-request"],
     ["args", { args: undefined }, "bad-request"],
     ["from", { from: undefined }, "bad-request"],
-    ["from", { from: "local.asker" }, "bad-request"],
+    ["from", { from: "local.requester" }, "bad-request"],
     ["from.id", { from: { ...from, id: undefined } }, "bad-request"],
-    ["from.id", { from: { ...from, id: "local-asker" } }, "sender-mismatch"],
+    ["from.id", { from: { ...from, id: "local-requester" } }, "sender-mismatch"],
     ["deadlineMs", { deadlineMs: undefined }, "bad-request"],
     ["deadlineMs", { deadlineMs: 0 }, "bad-request"],
     ["deadlineMs", { deadlineMs: 600_001 }, "bad-request"],
@@ -196,23 +196,23 @@ describe("W133.01 one field at a time", () => {
 
   test.each(cases)("W133.01 %s as in %j is %s, and nothing ran", async (_, over, code) => {
     Object.assign(desk.counts, { put: 0 });
-    expect(await verdict(asker.nc, "put", { over })).toBe(`${code} not-executed`);
+    expect(await verdict(requester.nc, "put", { over })).toBe(`${code} not-executed`);
     expect(desk.counts.put).toBe(0);
   });
 
   test("W133.01 W133.07 a reply echoes the request id, if there is one", async () => {
     for (const id of ["a", "i".repeat(64), "A-z_9"]) {
-      const [heard] = await ask(asker.nc, "put", { over: { id } });
+      const [heard] = await ask(requester.nc, "put", { over: { id } });
       expect(heard?.reply).toMatchObject({ id, ok: true });
-      const [no] = await ask(asker.nc, "put", { over: { id, v: 2 } });
+      const [no] = await ask(requester.nc, "put", { over: { id, v: 2 } });
       expect(no?.reply).toMatchObject({ id, ok: false });
     }
-    const [none] = await ask(asker.nc, "put", { over: { id: "a.b" } });
+    const [none] = await ask(requester.nc, "put", { over: { id: "a.b" } });
     expect(none?.reply).toMatchObject({ id: "", ok: false });
   });
 
   test("W133.01 W11.01 ignores unknown fields at every level", async () => {
     const over = { later: 1, from: { ...from, later: 1 }, correlation: { later: 1 } };
-    expect(await verdict(asker.nc, "put", { over })).toBe("ok");
+    expect(await verdict(requester.nc, "put", { over })).toBe("ok");
   });
 });

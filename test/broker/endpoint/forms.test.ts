@@ -25,7 +25,7 @@ const INSTANCE = generateLifecycleUid(randomBytes);
 const EPOCH = 3;
 const OWNER = `u_${"a".repeat(26)}`;
 const UID = "c".repeat(26);
-const CALLER = `${OWNER}.asker.${UID}`;
+const CALLER = `${OWNER}.requester.${UID}`;
 const GENERATION = "0123456789abcdef0123456789abcdef";
 const T_OWNER = `u_${"b".repeat(26)}`;
 const T_UID = "t".repeat(26);
@@ -83,14 +83,14 @@ const bodyOf = (mode: string): Record<string, unknown> => {
     op: { endpoint: "com.acme.forms", command, inputDigest, outputDigest },
     class: "ephemeral",
     replyExpected: true,
-    from: { id: `${OWNER}.asker`, name: "asker" },
+    from: { id: `${OWNER}.requester`, name: "requester" },
     deadlineMs: 5000,
     ...(mode === "untargeted" || mode === "self" ? {} : { target: TARGET }),
   };
 };
 const targetOf = (mode: string): object | undefined => {
   if (mode === "untargeted") return undefined;
-  return mode === "self" ? { owner: OWNER, actor: "asker", lifecycleUid: UID } : TARGET;
+  return mode === "self" ? { owner: OWNER, actor: "requester", lifecycleUid: UID } : TARGET;
 };
 
 const TABLE: readonly Form[] = BLOCKS.flatMap(([mode, block, tokens]) =>
@@ -112,7 +112,7 @@ const TABLE: readonly Form[] = BLOCKS.flatMap(([mode, block, tokens]) =>
 );
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let desk: Desk;
 /** All published messages. */
@@ -124,7 +124,7 @@ let currency: () => void = () => undefined;
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   const does =
     (command: string) =>
@@ -143,7 +143,7 @@ beforeAll(async () => {
       currency();
     },
   });
-  all = await tap(asker.nc, ">");
+  all = await tap(requester.nc, ">");
 });
 beforeEach(() => {
   steps.length = 0;
@@ -152,7 +152,7 @@ beforeEach(() => {
   currency = () => undefined;
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -167,10 +167,10 @@ async function asked(
   more: { readonly reply?: string } = {},
 ): Promise<[string, unknown][]> {
   const id = `r-${drawNonce()}`;
-  asker.nc.publish(subject, JSON.stringify({ ...body, id }), publishOptions(more));
+  requester.nc.publish(subject, JSON.stringify({ ...body, id }), publishOptions(more));
   await until("it was answered", () => desk.events.some(({ requestId }) => requestId === id), 4000);
   await server.nc.flush();
-  await asker.nc.flush();
+  await requester.nc.flush();
   const said = all.messages.filter((message) => message.subject !== subject);
   return said.map((message) => [message.subject, message.json()]);
 }
@@ -193,8 +193,8 @@ describe("W132.03 each form", () => {
       expect(heard[0]?.[1]).toMatchObject({
         ok: true,
         data: {
-          from: `${OWNER}.asker`,
-          caller: { principal: { owner: OWNER, actor: "asker" }, uid: UID },
+          from: `${OWNER}.requester`,
+          caller: { principal: { owner: OWNER, actor: "requester" }, uid: UID },
           ...(target === undefined ? {} : { target }),
         },
       });
@@ -225,8 +225,8 @@ describe("W132.04 near misses", () => {
       const nonce = drawNonce();
       const wrong = beside(subject(nonce)).filter((one) => one !== subject(nonce));
       expect(wrong.length).toBeGreaterThan(25);
-      for (const one of wrong) asker.nc.publish(one, JSON.stringify(body));
-      await asker.nc.flush();
+      for (const one of wrong) requester.nc.publish(one, JSON.stringify(body));
+      await requester.nc.flush();
       const heard = await asked(subject(drawNonce()), body);
       // Only the valid request that follows them ran.
       expect(steps.filter((step) => typeof step === "string")).toHaveLength(1);
@@ -240,18 +240,18 @@ describe("W132.04 near misses", () => {
   test.each([
     ["a nonce of 21 characters", (form: Form) => form.subject("n".repeat(21))],
     ["a nonce of 65 characters", (form: Form) => form.subject("n".repeat(65))],
-    ["an invalid owner", (form: Form) => form.subject("n".repeat(22)).replace(CALLER, `acme.asker.${UID}`)],
-    ["a short UID", (form: Form) => form.subject("n".repeat(22)).replace(CALLER, `${OWNER}.asker.${UID.slice(1)}`)],
+    ["an invalid owner", (form: Form) => form.subject("n".repeat(22)).replace(CALLER, `acme.requester.${UID}`)],
+    ["a short UID", (form: Form) => form.subject("n".repeat(22)).replace(CALLER, `${OWNER}.requester.${UID.slice(1)}`)],
     [
       "an actor of 65 characters",
       (form: Form) => form.subject("n".repeat(22)).replace(CALLER, `${OWNER}.${"a".repeat(65)}.${UID}`),
     ],
   ])("W132.04 W132.05 %s has no sender, on any form: dropped, unanswered", async (_, spell) => {
-    for (const form of TABLE) asker.nc.publish(spell(form), JSON.stringify(form.body));
+    for (const form of TABLE) requester.nc.publish(spell(form), JSON.stringify(form.body));
     await until("all were looked at", () => desk.events.length === TABLE.length);
     expect(new Set(desk.events.map(({ result }) => result))).toEqual(new Set(["dropped"]));
     await server.nc.flush();
-    await asker.nc.flush();
+    await requester.nc.flush();
     expect(all.subjects().filter((at) => at.includes(".reply."))).toEqual([]);
     expect(steps).toEqual([]);
   });

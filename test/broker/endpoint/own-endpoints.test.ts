@@ -106,7 +106,7 @@ describe("the describe command", () => {
 });
 
 describe("required digests", () => {
-  const lawful = contract.commands.get("channel-set")?.document;
+  const valid = contract.commands.get("channel-set")?.document;
 
   /** A raw `channel-set` request from the operator. */
   async function set(channel: string, digests: object): Promise<EndpointReply> {
@@ -133,7 +133,7 @@ describe("required digests", () => {
     leaderLast(store, bucketStream(names.bucket.channels), kvKey(names.bucket.channels, channel));
 
   test("W133.02 without its digests, or with another command's, a write is refused, and nothing was written", async () => {
-    const { inputDigest, outputDigest } = lawful ?? {};
+    const { inputDigest, outputDigest } = valid ?? {};
     const other = contract.commands.get("limits-set")?.document;
     for (const digests of [
       {},

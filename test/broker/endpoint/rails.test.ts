@@ -27,7 +27,7 @@ const OWNER = `u_${"a".repeat(26)}`;
 const NONCE = `N_${"n".repeat(30)}`;
 const rails = endpointSubjects(SPACE);
 
-const legacy: Caller = { principal: principal(OWNER, "asker"), uid: "c".repeat(26) };
+const legacy: Caller = { principal: principal(OWNER, "requester"), uid: "c".repeat(26) };
 const issued: Caller = { ...legacy, generation: "0123456789abcdef0123456789abcdef" };
 const CALLERS = [
   ["ep", legacy],
@@ -41,7 +41,7 @@ const others = (caller: Caller): Caller[] =>
     { ...issued, generation: "f".repeat(32) },
     { ...caller, uid: "d".repeat(26) },
     { ...caller, principal: principal(OWNER, "other") },
-    { ...caller, principal: principal(`u_${"e".repeat(26)}`, "asker") },
+    { ...caller, principal: principal(`u_${"e".repeat(26)}`, "requester") },
   ].filter((other) => JSON.stringify(other) !== JSON.stringify(caller));
 
 const TRIPLE = { owner: OWNER, actor: "bob", uid: "t".repeat(26) };
@@ -201,8 +201,8 @@ describe("W132.11 W132.12 replies", () => {
 
   test("W132.10 W132.12 a server can reply to any caller, but only as itself and on reply subjects", async () => {
     const prober = await proberOf(SERVER);
-    const lawful = CALLERS.map(([, caller]): Probe => ({ op: "pub", subject: answer(caller) }));
-    expect(await prober.refused(lawful)).toEqual([]);
+    const valid = CALLERS.map(([, caller]): Probe => ({ op: "pub", subject: answer(caller) }));
+    expect(await prober.refused(valid)).toEqual([]);
     const wrong = CALLERS.flatMap(([rail, caller]) => [
       answer(caller, { epoch: EPOCH - 1 }),
       answer(caller, { epoch: EPOCH + 1 }),

@@ -32,7 +32,7 @@ beforeAll(async () => {
     SPACE: {
       users: {
         server: {},
-        asker: { publish: { allow: may }, subscribe: { allow: [`${prefix}.>`, rails.replyGrant(me)] } },
+        requester: { publish: { allow: may }, subscribe: { allow: [`${prefix}.>`, rails.replyGrant(me)] } },
         deaf: { publish: { allow: may }, subscribe: { allow: [`${prefix}.>`] } },
       },
     },
@@ -47,7 +47,7 @@ beforeAll(async () => {
     commands: { look: () => ({ seen: "x" }), put: () => null },
   });
   await startReads(serverNc, SPACE, { artifacts: artifactsOf(contract), endpoints: [foreign.entry()] });
-  rig = callerOn(await broker.login("asker"), prefix);
+  rig = callerOn(await broker.login("requester"), prefix);
 });
 afterAll(() => broker.end());
 
@@ -83,11 +83,11 @@ test("W135.02: a cast whose publish is refused throws permission-denied and name
 });
 
 test("W135.02: a denial fails only its own cast", async () => {
-  const [refused, lawful] = await Promise.allSettled([
+  const [refused, valid] = await Promise.allSettled([
     rig.client.cast(ENDPOINT, "put", { at: "x" }),
     rig.client.cast(ENDPOINT, "look", { at: "x" }),
   ]);
-  expect([refused.status, lawful.status]).toEqual(["rejected", "fulfilled"]);
+  expect([refused.status, valid.status]).toEqual(["rejected", "fulfilled"]);
 });
 
 test("W135.07: a scatter whose publish is refused is permission-denied, and nobody is missing", async () => {

@@ -28,20 +28,20 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let reads: Foreign;
 let foreign: Foreign;
 let rig: CallerRig;
 let served: Contract = contract;
 let revision = 7;
-let descriptor: ((lawful: Descriptor) => unknown) | undefined;
+let descriptor: ((valid: Descriptor) => unknown) | undefined;
 let look: Behaviour = () => ({ seen: "x" });
 const told: RegistryData = { artifacts: new Map(), endpoints: [] };
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   reads = await startReads(server.nc, SPACE, told);
   foreign = await startForeign({
@@ -51,8 +51,8 @@ beforeAll(async () => {
     commands: {
       describe: () => {
         const described = { endpoint: ENDPOINT, registrationRevision: revision, contract: served };
-        const lawful = describeFor({ ...described, publicDescriptor: true }, undefined);
-        return descriptor === undefined ? lawful : descriptor(lawful);
+        const valid = describeFor({ ...described, publicDescriptor: true }, undefined);
+        return descriptor === undefined ? valid : descriptor(valid);
       },
       look: (received) => look(received),
       put: () => null,
@@ -62,7 +62,7 @@ beforeAll(async () => {
 beforeEach(() => {
   told.artifacts.clear();
   for (const [digest, text] of artifactsOf(contract)) told.artifacts.set(digest, text);
-  rig = callerOn(asker.nc, asker.inboxPrefix);
+  rig = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(() => {
   served = contract;
@@ -71,7 +71,7 @@ afterEach(() => {
   look = () => ({ seen: "x" });
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -84,7 +84,7 @@ describe("verification", () => {
   test.each([1, 3, 4_000_000])(
     "PA.03: a descriptor of protocol version %d is refused, and nothing is called",
     async (v) => {
-      descriptor = (lawful) => ({ ...lawful, protocol: { v } });
+      descriptor = (valid) => ({ ...valid, protocol: { v } });
       const before = called();
       const [fetched] = [count(reads, "artifacts")];
       expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
@@ -120,7 +120,7 @@ describe("verification", () => {
   });
 
   test("an endpoint that describes itself under another name is not called", async () => {
-    descriptor = (lawful) => ({ ...lawful, endpoint: "com.acme.other" });
+    descriptor = (valid) => ({ ...valid, endpoint: "com.acme.other" });
     expect(await failure(rig.client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
       outcome: "not-executed",
@@ -140,17 +140,17 @@ describe("verification", () => {
         [root, `${told.artifacts.get(root) ?? ""} `],
         [root, '{"type":"string"}'],
       ] as const) {
-        const lawful = told.artifacts.get(wrong) ?? "";
+        const valid = told.artifacts.get(wrong) ?? "";
         told.artifacts.set(wrong, with_);
         // A new client, so that nothing is cached.
-        const { client } = callerOn(asker.nc, asker.inboxPrefix);
+        const { client } = callerOn(requester.nc, requester.inboxPrefix);
         const before = called();
         expect(await failure(client.call(ENDPOINT, "look", { at: "x" }))).toMatchObject({
           code: "contract-mismatch",
           outcome: "not-executed",
         });
         expect(called()).toBe(before);
-        told.artifacts.set(wrong, lawful);
+        told.artifacts.set(wrong, valid);
         // Failures are not cached, so the same client recovers.
         expect((await client.call(ENDPOINT, "look", { at: "x" })).data).toEqual({ seen: "x" });
       }
@@ -168,9 +168,9 @@ describe("verification", () => {
   });
 
   test("PA.06 PA.02: rejects a descriptor that labels a write as a read", async () => {
-    descriptor = (lawful) => ({
-      ...lawful,
-      commands: lawful.commands.map((command) => (command.name === "put" ? { ...command, effect: "read" } : command)),
+    descriptor = (valid) => ({
+      ...valid,
+      commands: valid.commands.map((command) => (command.name === "put" ? { ...command, effect: "read" } : command)),
     });
     expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).toMatchObject({
       code: "contract-mismatch",
@@ -277,7 +277,7 @@ describe("caching", () => {
   });
 
   test("a command that was hidden and is shown now is found", async () => {
-    descriptor = (lawful) => ({ ...lawful, commands: lawful.commands.filter(({ name }) => name !== "put") });
+    descriptor = (valid) => ({ ...valid, commands: valid.commands.filter(({ name }) => name !== "put") });
     expect((await failure(rig.client.call(ENDPOINT, "put", { at: "x" }))).code).toBe("not-found");
     descriptor = undefined;
     await rig.client.call(ENDPOINT, "put", { at: "x" });

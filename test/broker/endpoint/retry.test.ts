@@ -14,7 +14,7 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let foreign: Foreign;
 let rig: CallerRig;
@@ -26,7 +26,7 @@ let jitter = 1;
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   await startReads(server.nc, SPACE, { artifacts: artifactsOf(contract), endpoints: [] });
   foreign = await startForeign({
@@ -41,7 +41,7 @@ beforeEach(() => {
   slept = [];
   jitter = 1;
   let passed = 0;
-  rig = callerOn(asker.nc, asker.inboxPrefix, {
+  rig = callerOn(requester.nc, requester.inboxPrefix, {
     clock: {
       now: () => passed,
       sleep: (ms) => {
@@ -57,7 +57,7 @@ afterEach(() => {
   behaviour = () => NOTHING;
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -172,7 +172,7 @@ describe("retryable failures", () => {
   test("W134.01: an endpoint that starts during backoff is called once", async () => {
     let late: Foreign | undefined;
     let ran = 0;
-    const waiting = callerOn(asker.nc, asker.inboxPrefix, {
+    const waiting = callerOn(requester.nc, requester.inboxPrefix, {
       clock: {
         jitter: () => 0.5,
         sleep: async () => {

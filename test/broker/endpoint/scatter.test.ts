@@ -17,7 +17,7 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let rig: CallerRig;
 let instances: Foreign[] = [];
@@ -39,12 +39,12 @@ const ask = (deadlineMs = 5000) => rig.client.scatter(ENDPOINT, "look", { at: "x
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   await startReads(server.nc, SPACE, told);
 });
 beforeEach(() => {
-  rig = callerOn(asker.nc, asker.inboxPrefix);
+  rig = callerOn(requester.nc, requester.inboxPrefix);
 });
 afterEach(async () => {
   await Promise.all(instances.map((instance) => instance.stop()));
@@ -52,7 +52,7 @@ afterEach(async () => {
   told.endpoints = [];
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -192,7 +192,7 @@ test("W135.07: an empty registry is failed-precondition, and nothing is sent", a
 
 test("W135.07: an unreadable registry is failed-precondition, and nothing is sent", async () => {
   const [one] = await startAll(undefined);
-  const lonely = callerOn(asker.nc, asker.inboxPrefix, { rail: { space: "elsewhere" } });
+  const lonely = callerOn(requester.nc, requester.inboxPrefix, { rail: { space: "elsewhere" } });
   expect(await failure(lonely.client.scatter(ENDPOINT, "look", { at: "x" }))).toMatchObject({
     code: "failed-precondition",
     outcome: "not-executed",

@@ -18,7 +18,7 @@ type Step = { readonly what: "subscribe" | "publish" | "end"; readonly nonce: st
 
 let monitor: number;
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let rig: CallerRig;
 let steps: Step[] = [];
@@ -51,18 +51,18 @@ function noted(nc: NatsConnection): NatsConnection {
 
 /** How many the broker holds for this client. */
 async function held(): Promise<number> {
-  await asker.nc.flush();
+  await requester.nc.flush();
   const got = await fetch(`http://127.0.0.1:${monitor}/connz`);
   const { connections } = (await got.json()) as { connections: { name?: string; subscriptions: number }[] };
-  return connections.find(({ name }) => name === "asker")?.subscriptions ?? 0;
+  return connections.find(({ name }) => name === "requester")?.subscriptions ?? 0;
 }
 
 beforeAll(async () => {
   monitor = await freePort();
   broker = await startBroker({ lines: [`http: "127.0.0.1:${monitor}"`] });
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
-  rig = callerOn(noted(asker.nc), asker.inboxPrefix, { rail: { maxPending: 4 } });
+  rig = callerOn(noted(requester.nc), requester.inboxPrefix, { rail: { maxPending: 4 } });
   await startForeign({
     nc: server.nc,
     space: SPACE,
@@ -78,7 +78,7 @@ beforeEach(() => {
   answer = () => ({ seen: "x" });
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -126,7 +126,7 @@ test("W132.06 W132.12: a completed call ignores further replies, even from a lat
   expect((await rig.rail.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
   seen[0]?.answer({ ok: true, data: { seen: "third" } }, { epoch: EPOCH + 2 });
   await server.nc.flush();
-  await asker.nc.flush();
+  await requester.nc.flush();
   answer = () => ({ seen: "x" });
   // If the later epoch had been recorded, this reply would be rejected as stale.
   expect((await rig.rail.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
@@ -155,7 +155,7 @@ test("ids are unique within and across rails", async () => {
     ids.push(request.id);
     return {};
   };
-  const other = callerOn(asker.nc, asker.inboxPrefix);
+  const other = callerOn(requester.nc, requester.inboxPrefix);
   for (let n = 0; n < 12; n += 1) {
     for (const { rail } of [rig, other]) await rail.ask({ address: ADDRESS, args: {} }, 5000);
   }

@@ -68,7 +68,7 @@ describe("subscribe entries", () => {
     const nc = await broker.login("star_cut");
     const [wide, exact] = [await tap(nc, "a.>"), await tap(nc, "a.*")];
     for (const subject of ["a.1.2.3", "a.1.2", "a.1"]) root.publish(subject);
-    await until("the lawful one arrived", () => exact.messages.length > 0);
+    await until("the valid one arrived", () => exact.messages.length > 0);
     expect(exact.subjects()).toEqual(["a.1"]);
     expect(wide.subjects().filter((subject) => subject !== "a.1")).toEqual([]);
   });

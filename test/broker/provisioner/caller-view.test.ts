@@ -50,20 +50,20 @@ const contract = compileContract([ECHO], createValidators());
 
 let broker: TestBroker;
 let store: Connection;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 
 beforeAll(async () => {
   broker = await startBroker();
-  [store, asker, server] = await Promise.all([
+  [store, requester, server] = await Promise.all([
     connectToBroker(broker.url, "store"),
-    connectToBroker(broker.url, "asker"),
+    connectToBroker(broker.url, "requester"),
     connectToBroker(broker.url, "server"),
   ]);
   await ensureStreams(store.nc, spaceStreams(SPACE, { replicas: 1 }));
 });
 afterAll(async () => {
-  await Promise.all([store, asker, server].map((connection) => connection.close()));
+  await Promise.all([store, requester, server].map((connection) => connection.close()));
   await broker.stop();
 });
 
@@ -235,7 +235,7 @@ describe("the server's descriptor", () => {
   const bare = { op: { endpoint: ENDPOINT, command: "describe" }, args: undefined };
   const described = async (caller: Caller, claims: object = {}) => {
     const over = { ...bodyOf("describe", caller), ...bare, ...claims };
-    const [heard] = await ask(asker.nc, "describe", { caller, over, at: { endpoint: ENDPOINT } });
+    const [heard] = await ask(requester.nc, "describe", { caller, over, at: { endpoint: ENDPOINT } });
     return heard?.reply;
   };
   const shown = async (caller: Caller, claims?: object) => {

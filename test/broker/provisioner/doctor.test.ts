@@ -149,7 +149,7 @@ describe("A.08 the space check", () => {
 
   test("finds requests to a role that nobody serves, once they have waited", async () => {
     await space.mint({ actor: "holder", ...all, role: "work" });
-    const from = await sessions.minted({ actor: "asker", ...all });
+    const from = await sessions.minted({ actor: "requester", ...all });
     await from.ask("work", "please");
     expect(await queues(context, Date.now() + MINUTE)).toEqual([]);
     expect(await queues(context, Date.now() + 20 * MINUTE)).toMatchObject([

@@ -164,7 +164,7 @@ describe("W9.15 W9.17 W132.11 PF.01 exact arity of entries ending in *", () => {
         const wide = await tap(nc, `${row.subject.slice(0, -1)}>`);
         const subject = fillWildcards(row.subject);
         for (const tail of [".x", ".x.y", ""]) root.publish(`${subject}${tail}`, tail);
-        await until("the lawful one arrived", () => exact.messages.length > 0);
+        await until("the valid one arrived", () => exact.messages.length > 0);
         expect([...exact.subjects(), ...wide.subjects()].filter((heard) => heard !== subject)).toEqual([]);
         exact.stop();
         wide.stop();
@@ -268,7 +268,7 @@ describe("W9.09 W10.18 an upload of a transcript", () => {
 
 describe("the only wildcard endpoint in a client's grant", () => {
   test("is describe, on the class rail, as oneself; every other command names its endpoint", async () => {
-    const credential = await space.mint({ actor: "asker", subscribe: ["general"] });
+    const credential = await space.mint({ actor: "requester", subscribe: ["general"] });
     const me = personOf(credential);
     const prober = createProber(await space.connect(credential));
     const call = (rail: string, endpoint: string, command: string, who: Person, more = ""): Probe => ({

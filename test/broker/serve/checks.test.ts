@@ -26,7 +26,7 @@ import {
 } from "../../support/serve-rig.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 let desk: Desk;
 let second: Desk;
@@ -37,7 +37,7 @@ const NOTHING: Counts = { put: 0, ping: 0, aim: 0, end: 0 };
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
   desk = await startDesk(server.nc, {
     checkTarget: async ({ actor }) => {
@@ -54,7 +54,7 @@ beforeEach(() => {
   }
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -73,7 +73,7 @@ const everywhere = places.flatMap(([route, at]) => callers.map(([rail, caller]) 
 
 describe("the order of the checks", () => {
   const target = { owner: legacy.principal.owner, actor: "dora", lifecycleUid: generateLifecycleUid(randomBytes) };
-  const lawful = { ...bodyOf("aim"), target };
+  const valid = { ...bodyOf("aim"), target };
 
   /** Faults and their errors, in specification order. */
   const faults: readonly { readonly what: string; readonly wrong: object; readonly code: string }[] = [
@@ -104,12 +104,12 @@ describe("the order of the checks", () => {
   const aimed = { at: { target: { mode: "any", owner: target.owner } } } as const;
 
   test("W133.02 the valid base request runs once", async () => {
-    expect(await verdict(asker.nc, "aim", { ...aimed, over: lawful })).toBe("ok");
+    expect(await verdict(requester.nc, "aim", { ...aimed, over: valid })).toBe("ok");
     expect(desk.counts).toEqual({ ...NOTHING, aim: 1 });
   });
 
   test.each(faults)("W133.02 W133.05 $what alone is $code, and nothing ran", async ({ wrong, code }) => {
-    expect(await verdict(asker.nc, "aim", { ...aimed, over: { ...lawful, ...wrong } })).toBe(`${code} not-executed`);
+    expect(await verdict(requester.nc, "aim", { ...aimed, over: { ...valid, ...wrong } })).toBe(`${code} not-executed`);
     expect(desk.counts).toEqual(NOTHING);
   });
 
@@ -127,12 +127,15 @@ describe("the order of the checks", () => {
   }));
 
   test.each(chains)("W133.02 $what takes precedence over later faults as $code", async ({ wrong, code }) => {
-    expect(await verdict(asker.nc, "aim", { ...aimed, over: { ...lawful, ...wrong } })).toBe(`${code} not-executed`);
+    expect(await verdict(requester.nc, "aim", { ...aimed, over: { ...valid, ...wrong } })).toBe(`${code} not-executed`);
     expect(desk.counts).toEqual(NOTHING);
   });
 
   test("W133.05 a failed target check is always not-executed", async () => {
-    const [heard] = await ask(asker.nc, "aim", { ...aimed, over: { ...lawful, target: { ...target, actor: GONE } } });
+    const [heard] = await ask(requester.nc, "aim", {
+      ...aimed,
+      over: { ...valid, target: { ...target, actor: GONE } },
+    });
     expect(heard?.reply).toMatchObject({ ok: false, error: { code: "conflict", outcome: "not-executed" } });
   });
 });
@@ -148,7 +151,7 @@ describe("digests", () => {
     ["swapping the digests", { inputDigest: ours.outputDigest, outputDigest: ours.inputDigest }],
   ])("W133.02 %s is contract-mismatch with advice, and nothing ran", async (_, digests) => {
     const over = { op: { endpoint: ENDPOINT, command: "put", ...digests } };
-    const [heard] = await ask(asker.nc, "put", { over });
+    const [heard] = await ask(requester.nc, "put", { over });
     expect(heard?.reply).toMatchObject({
       error: { code: "contract-mismatch", outcome: "not-executed", next: "describe the endpoint and try again" },
     });
@@ -157,12 +160,12 @@ describe("digests", () => {
 
   test("W133.02 describe pins none", async () => {
     const over = { op: { endpoint: ENDPOINT, command: "describe" }, args: undefined };
-    expect(await verdict(asker.nc, "describe", { over })).toBe("ok");
+    expect(await verdict(requester.nc, "describe", { over })).toBe("ok");
   });
 
   test("does not subscribe to undeclared or inherited command names", async () => {
     for (const command of ["nothing", "cancel", "constructor"]) {
-      expect(await verdict(asker.nc, command, {})).toBe("silence");
+      expect(await verdict(requester.nc, command, {})).toBe("silence");
     }
     expect(desk.events).toEqual([]);
   });
@@ -176,7 +179,7 @@ describe("the bind fence", () => {
     "W132.13 distinguishes a wrong instance from a wrong epoch on %s, and runs nothing",
     async (_, caller) => {
       const bind = (instanceId: string, epoch: number) =>
-        ask(asker.nc, "put", { caller, over: { bind: { instanceId, epoch } } });
+        ask(requester.nc, "put", { caller, over: { bind: { instanceId, epoch } } });
       const [wrong] = await bind(other, EPOCH);
       expect(wrong?.reply).toMatchObject({
         error: { code: "failed-precondition", outcome: "not-executed", ...refused },
@@ -194,25 +197,27 @@ describe("the bind fence", () => {
 
   test("W132.13 is checked before arguments and target", async () => {
     const over = { bind: { instanceId: other, epoch: EPOCH }, args: { n: "x" }, target: { owner: 1 } };
-    expect(await verdict(asker.nc, "put", { over })).toBe("failed-precondition not-executed");
+    expect(await verdict(requester.nc, "put", { over })).toBe("failed-precondition not-executed");
   });
 
   test("W132.13 a bind on the rail of one instance names that instance", async () => {
     const at = toInstance();
     const own = { bind: { instanceId: desk.instanceId, epoch: EPOCH } };
-    expect(await verdict(asker.nc, "put", { at, over: { bind: { instanceId: other, epoch: EPOCH } } })).toBe(
+    expect(await verdict(requester.nc, "put", { at, over: { bind: { instanceId: other, epoch: EPOCH } } })).toBe(
       "bad-request not-executed",
     );
-    expect(await verdict(asker.nc, "put", { at, over: own })).toBe("ok");
+    expect(await verdict(requester.nc, "put", { at, over: own })).toBe("ok");
     expect(desk.counts.put).toBe(1);
   });
 
   test("W132.13 a scatter or describe takes no bind", async () => {
     const bind = { instanceId: desk.instanceId, epoch: EPOCH };
-    expect(await verdict(asker.nc, "put", { at: { route: Route.All }, over: { bind } })).toBe(
+    expect(await verdict(requester.nc, "put", { at: { route: Route.All }, over: { bind } })).toBe(
       "bad-request not-executed",
     );
-    expect(await verdict(asker.nc, "describe", { over: { bind, args: undefined } })).toBe("bad-request not-executed");
+    expect(await verdict(requester.nc, "describe", { over: { bind, args: undefined } })).toBe(
+      "bad-request not-executed",
+    );
     expect(desk.counts).toEqual(NOTHING);
   });
 });
@@ -221,7 +226,7 @@ describe("routes and rails", () => {
   test.each(everywhere)(
     "W132.07 W132.15 $rail $route is served, and answered on the same rail",
     async ({ at, caller, rail }) => {
-      const [heard] = await ask(asker.nc, "put", { at: at(), caller });
+      const [heard] = await ask(requester.nc, "put", { at: at(), caller });
       expect(heard?.reply).toEqual({ v: 1, id: "r1", ok: true, data: { put: 1 } });
       expect(heard?.by).toMatchObject({ endpoint: ENDPOINT, instanceId: desk.instanceId, epoch: EPOCH });
       expect(heard?.by.generation).toBe(rail === "ep" ? undefined : issued.generation);
@@ -231,10 +236,10 @@ describe("routes and rails", () => {
 
   test.each(everywhere)("W132.10 a transport reply target is not answered on $rail $route", async ({ at, caller }) => {
     const stolen: string[] = [];
-    const theft = asker.nc.subscribe("elsewhere.>", { callback: (_, { subject }) => void stolen.push(subject) });
-    const heard = await ask(asker.nc, "put", { at: at(), caller, replyTo: "elsewhere.here" });
+    const theft = requester.nc.subscribe("elsewhere.>", { callback: (_, { subject }) => void stolen.push(subject) });
+    const heard = await ask(requester.nc, "put", { at: at(), caller, replyTo: "elsewhere.here" });
     expect(heard).toHaveLength(1);
-    await asker.nc.flush();
+    await requester.nc.flush();
     theft.unsubscribe();
     expect(stolen).toEqual([]);
   });
@@ -244,16 +249,18 @@ describe("routes and rails", () => {
     const both = [desk, second];
     for (const [, caller] of callers) {
       for (const one of both) Object.assign(one.counts, NOTHING);
-      const asked = await Promise.all(Array.from({ length: 40 }, () => ask(asker.nc, "put", { caller, answers: 2 })));
+      const asked = await Promise.all(
+        Array.from({ length: 40 }, () => ask(requester.nc, "put", { caller, answers: 2 })),
+      );
       expect(asked.map(({ length }) => length)).toEqual(asked.map(() => 1));
       expect(both.reduce((sum, { counts }) => sum + counts.put, 0)).toBe(40);
       expect(both.map(({ counts }) => counts.put > 0)).toEqual([true, true]);
-      const scattered = await ask(asker.nc, "put", { caller, at: { route: Route.All }, answers: 2 });
+      const scattered = await ask(requester.nc, "put", { caller, at: { route: Route.All }, answers: 2 });
       expect(scattered.map(({ by }) => by.instanceId).toSorted()).toEqual(
         both.map(({ instanceId }) => instanceId).toSorted(),
       );
       for (const one of both) {
-        const heard = await ask(asker.nc, "put", { caller, at: toInstance(one), answers: 2 });
+        const heard = await ask(requester.nc, "put", { caller, at: toInstance(one), answers: 2 });
         expect(heard.map(({ by }) => by.instanceId)).toEqual([one.instanceId]);
       }
     }
@@ -266,12 +273,12 @@ describe("routes and rails", () => {
     "W133.12 every provenance header is dropped unread on $rail $route, in any case and empty",
     async ({ at, caller }) => {
       const heard = await Promise.all(
-        headerCases.map((name) => ask(asker.nc, "put", { at: at(), caller, headers: [name], over: { v: 2 } })),
+        headerCases.map((name) => ask(requester.nc, "put", { at: at(), caller, headers: [name], over: { v: 2 } })),
       );
       expect(heard.flat()).toEqual([]);
       expect(desk.events.map(({ result }) => result)).toEqual(headerCases.map(() => "dropped"));
       expect(desk.counts).toEqual(NOTHING);
-      expect(await verdict(asker.nc, "put", { at: at(), caller, headers: ["X-Other"] })).toBe("ok");
+      expect(await verdict(requester.nc, "put", { at: at(), caller, headers: ["X-Other"] })).toBe("ok");
     },
   );
 });
@@ -283,12 +290,12 @@ describe("arguments and replies", () => {
     ["an object", {}, "bad-request not-executed"],
     ["false", false, "bad-request not-executed"],
   ])("PA.05 W133.05 a command without a payload validates %s", async (_, args, expected) => {
-    expect(await verdict(asker.nc, "ping", { over: { args } })).toBe(expected);
+    expect(await verdict(requester.nc, "ping", { over: { args } })).toBe(expected);
     expect(desk.counts.ping).toBe(expected === "ok" ? 1 : 0);
   });
 
   test("W133.05 a command without a payload answers without data", async () => {
-    const [heard] = await ask(asker.nc, "ping", { over: { args: null } });
+    const [heard] = await ask(requester.nc, "ping", { over: { args: null } });
     expect(heard?.reply).toEqual({ v: 1, id: "r1", ok: true });
   });
 
@@ -303,7 +310,7 @@ describe("arguments and replies", () => {
     ["with a fault", "internal unknown"],
     ["well", "ok"],
   ])("W133.05 W133.08 a handler that ends %s: %s, and it ran once", async (how, expected) => {
-    const [heard] = await ask(asker.nc, "end", { over: { args: { how } } });
+    const [heard] = await ask(requester.nc, "end", { over: { args: { how } } });
     const { reply } = heard ?? {};
     expect(reply?.ok === true ? "ok" : `${reply?.error.code} ${reply?.error.outcome}`).toBe(expected);
     expect(JSON.stringify(reply)).not.toContain("hunter2");
@@ -312,9 +319,9 @@ describe("arguments and replies", () => {
 
   test("W133.08 a cast runs and gets no reply", async () => {
     const cast = { replyExpected: false, deadlineMs: undefined };
-    expect(await verdict(asker.nc, "end", { over: { ...cast, args: { how: "with a fault" } } })).toBe("silence");
-    expect(await verdict(asker.nc, "put", { over: cast })).toBe("silence");
-    expect(await verdict(asker.nc, "put", { over: { ...cast, op: { endpoint: ENDPOINT, command: "put" } } })).toBe(
+    expect(await verdict(requester.nc, "end", { over: { ...cast, args: { how: "with a fault" } } })).toBe("silence");
+    expect(await verdict(requester.nc, "put", { over: cast })).toBe("silence");
+    expect(await verdict(requester.nc, "put", { over: { ...cast, op: { endpoint: ENDPOINT, command: "put" } } })).toBe(
       "silence",
     );
     expect(desk.events.map(({ result }) => result)).toEqual(["internal", "ok", "contract-mismatch"]);

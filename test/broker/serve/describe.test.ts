@@ -25,17 +25,17 @@ import {
 } from "../../support/serve-rig.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let server: Connection;
 const guest = { principal: principal(OPEN_OWNER, "guest"), uid: generateLifecycleUid(randomBytes) };
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await server.close();
   await broker.stop();
 });
@@ -43,7 +43,7 @@ afterAll(async () => {
 const bare = { op: { endpoint: ENDPOINT, command: "describe" }, args: undefined };
 
 async function described(caller = legacy): Promise<ReturnType<typeof readDescriptor>> {
-  const [heard] = await ask(asker.nc, "describe", { caller, over: { ...bodyOf("describe", caller), ...bare } });
+  const [heard] = await ask(requester.nc, "describe", { caller, over: { ...bodyOf("describe", caller), ...bare } });
   expect(heard?.reply).toMatchObject({ ok: true });
   return readDescriptor(heard?.reply["data"]);
 }
@@ -72,7 +72,7 @@ describe("the describe command", () => {
 
   test("PA.10 two callers are each shown what the trusted view admits, whatever they claim", async () => {
     const views: Record<string, TrustedView> = {
-      asker: { admits: (command, mode) => command === "put" || (command === "aim" && mode === "self") },
+      requester: { admits: (command, mode) => command === "put" || (command === "aim" && mode === "self") },
       guest: { admits: (command) => command === "ping" },
     };
     const asked: string[] = [];
@@ -89,7 +89,7 @@ describe("the describe command", () => {
       const theirs = await described(guest);
       expect(theirs.commands.map(({ name }) => name)).toEqual(["ping"]);
       const claims = { ...bare, auth: "admin", view: "all", capabilities: ["put"] };
-      const [heard] = await ask(asker.nc, "describe", {
+      const [heard] = await ask(requester.nc, "describe", {
         caller: guest,
         over: { ...bodyOf("describe", guest), ...claims },
       });
@@ -97,7 +97,7 @@ describe("the describe command", () => {
       // The view is fetched for every request, so changes apply immediately.
       views["guest"] = { admits: () => false };
       expect(await described(guest)).toMatchObject({ commands: [], clusters: [] });
-      expect(asked).toEqual(["asker", "guest", "guest", "guest"]);
+      expect(asked).toEqual(["requester", "guest", "guest", "guest"]);
     });
   });
 
@@ -107,8 +107,8 @@ describe("the describe command", () => {
     ["the endpoint is not registered yet", { registrationRevision: () => undefined }],
   ])("PA.10 when %s, only describe is unavailable", async (_, over) => {
     await withDesk(over, async () => {
-      expect(await verdict(asker.nc, "describe", { over: bare })).toBe("unavailable not-executed");
-      expect(await verdict(asker.nc, "put")).toBe("ok");
+      expect(await verdict(requester.nc, "describe", { over: bare })).toBe("unavailable not-executed");
+      expect(await verdict(requester.nc, "put")).toBe("ok");
     });
   });
 
@@ -116,8 +116,8 @@ describe("the describe command", () => {
     await withDesk(
       { publicDescriptor: false, view: () => Promise.reject(new Error("the store is away")) },
       async () => {
-        expect(await verdict(asker.nc, "describe", { over: bare })).toBe("internal not-executed");
-        expect(await verdict(asker.nc, "put")).toBe("ok");
+        expect(await verdict(requester.nc, "describe", { over: bare })).toBe("internal not-executed");
+        expect(await verdict(requester.nc, "put")).toBe("ok");
       },
     );
   });
@@ -163,7 +163,7 @@ describe("invalid endpoints", () => {
         next: "fix its contract or handlers, then restart it",
       });
       expect(server.nc.stats().outMsgs).toBe(before);
-      expect(await verdict(asker.nc, "odd")).toBe("silence");
+      expect(await verdict(requester.nc, "odd")).toBe("silence");
     },
   );
 
@@ -184,7 +184,7 @@ describe("invalid endpoints", () => {
     await withDesk({ contract: marked, handlers }, async () => {
       const { inputDigest, outputDigest } = marked.commands.get("odd")?.document ?? {};
       const op = { endpoint: ENDPOINT, command: "odd", inputDigest, outputDigest };
-      expect(await verdict(asker.nc, "odd", { over: { op, args: undefined } })).toBe("ok");
+      expect(await verdict(requester.nc, "odd", { over: { op, args: undefined } })).toBe("ok");
     });
   });
 });

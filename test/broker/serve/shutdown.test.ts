@@ -17,19 +17,19 @@ import { ENDPOINT, SPACE, deskHandlers, connectToBroker, legacy, pins, startDesk
 import { stopProcess } from "../../support/stopped.ts";
 
 let broker: TestBroker;
-let asker: Connection;
+let requester: Connection;
 let call: Call;
 
 beforeAll(async () => {
   broker = await startBroker();
-  asker = await connectToBroker(broker.url, "asker");
+  requester = await connectToBroker(broker.url, "requester");
   call = createCaller({
-    nc: asker.nc,
+    nc: requester.nc,
     space: SPACE,
     caller: legacy,
-    name: "asker",
-    inboxPrefix: asker.inboxPrefix,
-    denials: watchDenials(asker.nc),
+    name: "requester",
+    inboxPrefix: requester.inboxPrefix,
+    denials: watchDenials(requester.nc),
     random: randomBytes,
     digests: (_, command) => {
       const { inputDigest = "", outputDigest = "" } = stepContract.commands.get(command)?.document ?? {};
@@ -38,7 +38,7 @@ beforeAll(async () => {
   });
 });
 afterAll(async () => {
-  await asker.close();
+  await requester.close();
   await broker.stop();
 });
 
@@ -78,7 +78,7 @@ describe("kill -9", () => {
   test("W133.08 before the handler: outcome unknown, and it did not run", async () => {
     stopProcess(child.pid ?? 0);
     const asked = ended(step("a", 0, 1500));
-    await asker.nc.flush();
+    await requester.nc.flush();
     await kill();
     expect(await asked).toBe("deadline-exceeded unknown");
     expect(lines).toEqual(["serving"]);
@@ -226,12 +226,12 @@ describe("drain", () => {
       handlers: { ...deskHandlers(counts), put: () => released.then(() => ({ put: 1 })) },
     });
     const ask = createCaller({
-      nc: asker.nc,
+      nc: requester.nc,
       space: SPACE,
       caller: legacy,
-      name: "asker",
-      inboxPrefix: asker.inboxPrefix,
-      denials: watchDenials(asker.nc),
+      name: "requester",
+      inboxPrefix: requester.inboxPrefix,
+      denials: watchDenials(requester.nc),
       random: randomBytes,
       digests: (_, command) => pins(command),
     });

@@ -93,10 +93,10 @@ test("an older system account is re-signed and loaded at the next broker start",
     nats: { exports: [{ name: "servers" }] },
   });
   // A second time nothing changes.
-  const anew = readFileSync(config, "utf8");
+  const renewed = readFileSync(config, "utf8");
   await space.trust("init", "--host", "127.0.0.1", "--port", String(space.broker.port));
-  expect(readFileSync(config, "utf8")).toBe(anew);
-  await startsWith(anew);
+  expect(readFileSync(config, "utf8")).toBe(renewed);
+  await startsWith(renewed);
   expect(await known()).toBe(1);
 }, 60_000);
 

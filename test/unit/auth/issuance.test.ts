@@ -114,8 +114,8 @@ describe("PI.04 a grant is a source", () => {
     await authority.narrow(alice, { allowPublish: [] });
     expect(await failure(issuance.resolve(callerOf(refOf(holder))))).toMatchObject({ code: "expired" });
     expect(await failure(issuance.issue(held))).toMatchObject(unnamed);
-    const anew = { ...held, credential: { ...credential, id: userKey("B") }, ref: refOf(holder, 2) };
-    await issuance.issue({ ...anew, sources: await grantOf(parts.ledger, holder) });
+    const renewed = { ...held, credential: { ...credential, id: userKey("B") }, ref: refOf(holder, 2) };
+    await issuance.issue({ ...renewed, sources: await grantOf(parts.ledger, holder) });
     await issuance.resolve(callerOf(refOf(holder, 2)));
   });
 });

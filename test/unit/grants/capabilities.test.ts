@@ -90,13 +90,13 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
       ),
       { maxLength: 6 },
     );
-    const lawful = new RegExp(
+    const valid = new RegExp(
       `^front pub cotal\\.main\\.ep\\.(one|all)\\.(com_example_echo|org_x)\\.(say|stop)\\.(self\\.|owner\\.${principal.owner}\\.)?<me>\\.\\*$`,
     );
     fc.assert(
       fc.property(commands, (list) => {
         const rows = added(list);
-        expect(rows.filter((row) => !lawful.test(row))).toEqual([]);
+        expect(rows.filter((row) => !valid.test(row))).toEqual([]);
         const scattered = rows.filter((row) => row.includes(".ep.all."));
         expect(scattered.length > 0).toBe(list.some(({ modes, scatter }) => modes === undefined && scatter));
       }),

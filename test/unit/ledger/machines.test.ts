@@ -46,7 +46,7 @@ describe("the issuance gate", () => {
           const move = stepGate(gate, step);
           if (move.kind !== "move") continue;
           expect(GateRow.safeParse(move.row).success).toBe(true);
-          expectLawful(gate, move.row, step);
+          expectValid(gate, move.row, step);
           gate = move.row;
           expect(stepGate(gate, step)).toEqual({ kind: "done" });
         }
@@ -55,7 +55,7 @@ describe("the issuance gate", () => {
     );
   });
 
-  function expectLawful(before: GateRow | undefined, after: GateRow, { op }: GateStep): void {
+  function expectValid(before: GateRow | undefined, after: GateRow, { op }: GateStep): void {
     expect(before !== undefined || (after.state === "frozen" && op.kind === "activation")).toBe(true);
     expect(before?.state).not.toBe("retired");
     expect(after.generation - (before?.generation ?? 0)).toBe(after.state === "open" ? 1 : 0);
@@ -165,7 +165,7 @@ describe("the lifecycle head", () => {
           const move = stepHead(head, step);
           if (move.kind !== "move") continue;
           expect(HeadRow.safeParse(move.row).success).toBe(true);
-          expectLawful(head, move.row, step);
+          expectValid(head, move.row, step);
           head = move.row;
           reserved.add(head.lifecycleUid);
           // Every step is idempotent except a daemon start.
@@ -176,7 +176,7 @@ describe("the lifecycle head", () => {
     );
   });
 
-  function expectLawful(before: HeadRow | undefined, after: HeadRow, step: HeadStep): void {
+  function expectValid(before: HeadRow | undefined, after: HeadRow, step: HeadStep): void {
     expect(after.lifecycleUid).toBe(step.lifecycleUid);
     const last = before?.lifecycleUid === after.lifecycleUid ? before : undefined;
     const freed = before === undefined || before.state === "retired";

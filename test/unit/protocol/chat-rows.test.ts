@@ -102,8 +102,8 @@ describe("W10.27 states", () => {
 
   test("W10.27 a holder only advances or retires, and retired is final", () => {
     const states = ["reserved", "provisioning", "active", "retired"] as const;
-    const lawful = pairs(states).filter(([from, to]) => mayMove(HOLDER_EDGES, from, to));
-    expect(lawful.map((edge) => edge.join(" to ")).toSorted()).toEqual([
+    const valid = pairs(states).filter(([from, to]) => mayMove(HOLDER_EDGES, from, to));
+    expect(valid.map((edge) => edge.join(" to ")).toSorted()).toEqual([
       "absent to reserved",
       "active to retired",
       "provisioning to active",
@@ -114,8 +114,8 @@ describe("W10.27 states", () => {
   });
 
   test("W10.30 retirement goes through fenced, settled and compacted in order", () => {
-    const lawful = pairs(ChatEnd.options).filter(([from, to]) => mayMove(END_EDGES, from, to));
-    expect(lawful.map((edge) => edge.join(" to "))).toEqual([
+    const valid = pairs(ChatEnd.options).filter(([from, to]) => mayMove(END_EDGES, from, to));
+    expect(valid.map((edge) => edge.join(" to "))).toEqual([
       "absent to fenced",
       "fenced to settled",
       "settled to compacted",
@@ -124,8 +124,8 @@ describe("W10.27 states", () => {
 
   test("W10.27 a session goes through pending, active, retired and compacted, and may skip active", () => {
     const states = ["pending", "active", "retired", "compacted"] as const;
-    const lawful = pairs(states).filter(([from, to]) => mayMove(SESSION_EDGES, from, to));
-    expect(lawful.map((edge) => edge.join(" to ")).toSorted()).toEqual([
+    const valid = pairs(states).filter(([from, to]) => mayMove(SESSION_EDGES, from, to));
+    expect(valid.map((edge) => edge.join(" to ")).toSorted()).toEqual([
       "absent to pending",
       "active to retired",
       "pending to active",

@@ -255,8 +255,8 @@ describe("W133.10 the catalogue", () => {
     const reply = errorReply("r", error);
     expect(reply.error.code).toBe("com.acme.no-funds");
     expect(replyError(reply)).toMatchObject({ code: "internal", extension: "com.acme.no-funds" });
-    const unlawful = new CotalError(ErrorCode.FailedPrecondition, "x", { extension: "no funds" });
-    expect(errorReply("r", unlawful).error.code).toBe("failed-precondition");
+    const invalid = new CotalError(ErrorCode.FailedPrecondition, "x", { extension: "no funds" });
+    expect(errorReply("r", invalid).error.code).toBe("failed-precondition");
   });
 
   test("W133.10 defines the detail kinds and omits invalid ones from replies", () => {

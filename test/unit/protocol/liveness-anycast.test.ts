@@ -95,8 +95,8 @@ describe("anycast shapes", () => {
     [{ ok: false }, false],
     [{}, false],
     [null, false],
-  ])("the reply %j is valid: %s", (answer, lawful) => {
-    expect(TakeReply.safeParse(answer).success).toBe(lawful);
+  ])("the reply %j is valid: %s", (answer, valid) => {
+    expect(TakeReply.safeParse(answer).success).toBe(valid);
   });
 
   test.each([
