@@ -136,9 +136,31 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/call.ts")).registerScatter,
     },
     {
+      name: "watch",
+      summary: "Print an endpoint's events or records as they change",
+      load: async () => (await import("./commands/watch.ts")).registerWatch,
+    },
+    {
       name: "endpoint",
       summary: "Assign endpoint names to owners",
       load: async () => (await import("./commands/endpoint.ts")).registerEndpoint,
+    },
+  ],
+  "Approve requests": [
+    {
+      name: "approvals",
+      summary: "List requests that wait for your answer",
+      load: async () => (await import("./commands/approvals.ts")).registerApprovals,
+    },
+    {
+      name: "approve",
+      summary: "Approve a request",
+      load: async () => (await import("./commands/approvals.ts")).registerApprove,
+    },
+    {
+      name: "deny",
+      summary: "Deny a request",
+      load: async () => (await import("./commands/approvals.ts")).registerDeny,
     },
   ],
   "Manage access": [

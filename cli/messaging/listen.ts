@@ -5,6 +5,7 @@
  * returned to the inbox. Output that a reader leaves in the pipe's buffer cannot be detected, and counts as delivered.
  */
 import { stopSignals } from "../../launcher/stop-signals.ts";
+import { unlessAborted } from "../../shared/async/wait.ts";
 import type { InboxItem } from "../../shared/client/inbox/item.ts";
 import type { Session } from "../../shared/client/session/types.ts";
 import { matches } from "../../shared/protocol/base/channels.ts";
@@ -64,14 +65,4 @@ export async function listen(session: Session, out: Output, options: ListenFor):
 
 function isWanted(item: InboxItem, only: readonly string[] | undefined): boolean {
   return item.kind !== "chat" || only === undefined || only.some((pattern) => matches(pattern, item.channel));
-}
-
-/** Resolves to `undefined` on abort. `Promise.race` with a shared abort promise would keep every result in memory. */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => resolve(undefined);
-    if (signal.aborted) onAbort();
-    signal.addEventListener("abort", onAbort);
-    work.finally(() => signal.removeEventListener("abort", onAbort)).then(resolve, reject);
-  });
 }

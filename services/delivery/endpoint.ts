@@ -21,6 +21,8 @@ const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 const LANES = [
   // Every sender makes these lookups in the background, so they must not use the slots of the other reads.
   ["recipients", new Set<string>([ReadCommand.Recipients])],
+  // A watch holds its slot for seconds.
+  ["watches", new Set<string>([ReadCommand.Watch])],
   ["reads", READS],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],

@@ -112,7 +112,7 @@ export async function openSpace(
   });
   await serveDelivery(scope, instance, readFront, {
     ...deliveryHandlers({ checker, anycast, groups, store: store.nc, space, reload, setting: wantedGroups }),
-    ...readHandlers(createMediator(space, readStore.nc, storedAcl(readStore.nc, space))),
+    ...readHandlers(createMediator(space, readStore.nc, storedAcl(readStore.nc, space)), scope),
   });
   await anycast.start();
   return { summary: summarise(instance) };

@@ -20,7 +20,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope): Promise<Opene
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
   await serveDelivery(scope, instance, instance.front, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
-    ...readHandlers(createMediator(space, nc, openAcl)),
+    ...readHandlers(createMediator(space, nc, openAcl), scope),
   });
   return { summary: summarise(instance) };
 }

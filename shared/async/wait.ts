@@ -30,3 +30,13 @@ export async function waitAtMost<T>(promise: Promise<T>, ms: number): Promise<T 
     clearTimeout(timer);
   }
 }
+
+/** Resolves to `undefined` on abort. `Promise.race` with a shared abort promise would keep every result in memory. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => resolve(undefined);
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort);
+    work.finally(() => signal.removeEventListener("abort", onAbort)).then(resolve, reject);
+  });
+}

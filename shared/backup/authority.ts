@@ -31,6 +31,7 @@ import { Line, type Manifest, partFile } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { type Enrolment, type Plan, rowOf } from "./plan.ts";
 import { inParallel } from "./parallel.ts";
+import { restoredRow } from "./endpoint-state.ts";
 
 export type AuthorityOptions = {
   readonly nc: NatsConnection;
@@ -55,8 +56,8 @@ export async function retireBackedUpLifecycles({ ledger, folder, manifest, plan 
     for await (const line of readLines(folder, partFile("records"), Line)) {
       const { key, value } = rowOf(bucket.records, line);
       const row = UidRow.safeParse(value);
-      // Rows that reserve a UID or record where a lifecycle ended are copied as they are. Heads are retired below.
-      if (!key.startsWith("lifecycle.")) yield () => ledger.create("records", key, value as object);
+      // Heads are retired below. All other rows are copied.
+      if (!key.startsWith("lifecycle.")) yield () => ledger.create("records", key, restoredRow(key, value as object));
       if (!row.success) continue;
       reserved += 1;
       const gate: GateRow = { state: "retired", generation: 1, op };

@@ -47,6 +47,7 @@ import {
 } from "./format.ts";
 import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
+import { endpointStateRows } from "./endpoint-state.ts";
 
 export type BackupOptions = {
   readonly nc: NatsConnection;
@@ -175,6 +176,7 @@ async function* rowLines(nc: NatsConnection, space: string, part: Rows): AsyncGe
     // `isKvTombstone` detects KV delete markers, which are unrelated to fan-out markers.
     if (!isKvTombstone(entry.headers) && isBackedUp(part, entry.subject)) yield lineOf(entry);
   }
+  if (part === "records") for await (const entry of endpointStateRows(nc, space)) yield lineOf(entry);
 }
 
 function isBackedUp(part: Part, subject: string): boolean {

@@ -59,6 +59,8 @@ export {
 } from "./channels/members.ts";
 export { type Approval, type Approvals, approvalId, approvalsOf } from "./checkpoints/approvals.ts";
 export type { Checkpoint } from "../protocol/api/checkpoint-shapes.ts";
+export { type WatchOptions, watchEvents, watchRecords } from "./watch/watch.ts";
+export type { EndpointRecord, RecordChange, WatchedEvent } from "../protocol/api/record-shapes.ts";
 export type { Call, CallResult } from "./rpc/caller.ts";
 export type { CallTarget } from "./rpc/call-target.ts";
 export type { CommandOptions, EndpointClient, RepeatOptions, ScatterOptions } from "./rpc/endpoint-client.ts";

@@ -30,6 +30,8 @@ import { newKey } from "../trust/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../client/checkpoints/checkpoints.ts";
+import { type Emit, createEmit } from "./events.ts";
+import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
 
 export type HostedEndpoint = {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
@@ -59,6 +61,9 @@ export type Host = {
   readonly epoch: number;
   /** The endpoint's durable timers and approval requests. */
   readonly checkpoints: Checkpoints;
+  /** Reads and writes the records of a kind made with `defineRecord`. */
+  readonly records: <Spec, Status>(kind: RecordDeclaration<Spec, Status>) => Records<Spec, Status>;
+  readonly emit: Emit;
   /** Resolves when the host stops: with the error that stopped it, or `undefined` after `drain`. */
   readonly closed: Promise<CotalError | undefined>;
   /** Stops accepting requests, finishes running ones, reports the instance as stopped and disconnects. */
@@ -109,7 +114,8 @@ async function registerAndServe(
   };
   const registered = await retryRegistration(() => register(registration, REGISTER_MS), hosted, options.signal);
   const { instanceId, epoch, registrationRevision } = registered;
-  const checkpoints = createCheckpoints({ call: session.call, endpoint, instanceId, epoch });
+  const instance = { endpoint, instanceId, epoch };
+  const checkpoints = createCheckpoints({ call: session.call, ...instance });
   const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
   const open = (): Promise<Incarnation> => {
@@ -196,6 +202,14 @@ async function registerAndServe(
     instanceId,
     epoch,
     checkpoints,
+    records: (kind) => openRecords(session.call, instance, hosted.clusters, kind),
+    emit: createEmit({
+      space,
+      instance,
+      clusters: hosted.clusters,
+      nc: () => current.connection.nc,
+      stopping: stopping.signal,
+    }),
     closed,
     drain: () => stop(undefined, true),
   };

@@ -9,5 +9,7 @@ export type { ApprovalRequest, Checkpoint } from "../protocol/api/checkpoint-sha
 export { AuthzMode } from "../protocol/endpoint/modes.ts";
 export { type CallContext, type Guard, type HandlerTable, type Handlers, handlersOf } from "../serve/handlers.ts";
 export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";
+export type { Emit } from "./events.ts";
+export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";
 /** The zod that this package uses. Schemas built with it match the types above, whichever zod the application has. */
 export { z } from "zod";

@@ -9,6 +9,7 @@ import { type BucketKey, bucketStream, spaceNames } from "../protocol/base/names
 import { spaceSubjects } from "../protocol/base/subjects.ts";
 import type { HolderScope } from "./client-profiles.ts";
 import { Account, type Row, pub, sub } from "./row.ts";
+import { stateRecordRows } from "./state-profile.ts";
 
 const { Store: store } = Account;
 
@@ -63,6 +64,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
       pub(store, jsApi.consumerList(stream), "restore durable consumers"),
     ]),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
+    ...stateRecordRows(scope.space),
     ...LEDGER_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "restore ledger rows")),
     ...RECORD_FAMILIES.map((family) => pub(store, kvKey(bucket.records, `${family}.>`), "restore ledger rows")),
   ];

@@ -84,6 +84,7 @@ export const ReadCommand = {
   Artifacts: "artifacts",
   Endpoints: "endpoints",
   Records: "records",
+  Watch: "watch",
   Recipients: "recipients",
 } as const;
 export type ReadCommand = (typeof ReadCommand)[keyof typeof ReadCommand];
@@ -145,6 +146,7 @@ export const MEMBER_READS: readonly ReadCommand[] = [
   ReadCommand.Artifacts,
   ReadCommand.Endpoints,
   ReadCommand.Records,
+  ReadCommand.Watch,
 ];
 
 /** The operator cannot read message history. */

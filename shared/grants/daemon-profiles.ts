@@ -42,6 +42,7 @@ import {
 import type { HolderScope } from "./client-profiles.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
+import { watchRows } from "./state-profile.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
@@ -369,6 +370,7 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     pub(store, jsApi.messageGet(names.dm), "§9 mediated history of direct messages"),
     pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
     ...MEDIATED_ROWS.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
+    ...watchRows(scope.space),
     ...MEDIATED_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),
   ];
 }

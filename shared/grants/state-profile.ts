@@ -1,13 +1,14 @@
-/** NATS permissions for approving, and for writing checkpoints, timers and endpoints' own records. */
+/** NATS permissions for approving and watching, and for writing checkpoints, timers and endpoints' own records. */
 import { inboxGrant, jsAck, jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { spaceSubjects } from "../protocol/base/subjects.ts";
 import { recordFilter } from "../protocol/ledger/record-kinds.ts";
 import { settlementFilter, timerDurables } from "../protocol/records/checkpoint-rows.ts";
-import { customRecordFilter } from "../protocol/records/endpoint-records.ts";
+import { WATCHED_RECORDS, customRecordFilter } from "../protocol/records/endpoint-records.ts";
 import { Account, type HolderScope, type Row, pub, sub } from "./row.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
 import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
+import { eventFilter } from "../protocol/records/events.ts";
 
 const store = Account.Store;
 
@@ -15,6 +16,26 @@ const store = Account.Store;
 export function approvalRows({ space, holder }: HolderScope): Row[] {
   const subject = endpointSubjects(space).oneGrant(EndpointName.Provisioner, StateCommand.Approvals, holder);
   return [pub(Account.Front, subject, "list and answer approvals")];
+}
+
+/** Lets the delivery service answer `watch`. */
+export function watchRows(space: string): Row[] {
+  const { bucket, epe } = spaceNames(space);
+  return [
+    pub(store, jsApi.messageGet(epe), "§13.5 read events"),
+    ...[epe, bucketStream(bucket.records)].map((stream) => pub(store, jsApi.streamInfo(stream), "§13.5 detect gaps")),
+    ...[eventFilter(space), ...WATCHED_RECORDS.map((filter) => kvKey(bucket.records, filter))].map((subject) =>
+      sub(store, subject, "§13.5 wake watchers"),
+    ),
+  ];
+}
+
+/** Allows writing checkpoints, their answers and endpoints' own records. A restore also needs this. */
+export function stateRecordRows(space: string): Row[] {
+  const halves = (["spec", "status"] as const).flatMap((half) => [recordFilter("cp", half), customRecordFilter(half)]);
+  return [...halves, recordFilter("answer")].map((filter) =>
+    pub(store, kvKey(spaceNames(space).bucket.records, filter), "write checkpoints and endpoints' own records"),
+  );
 }
 
 export function stateWriterRows({ space, holder, inboxNonce }: HolderScope): Row[] {
@@ -27,12 +48,7 @@ export function stateWriterRows({ space, holder, inboxNonce }: HolderScope): Row
       pub(store, jsApi.messageGet(stream), "§13.9 leader reads"),
     ),
     pub(store, jsApi.directGet(bucketStream(bucket.records)), "list waiting checkpoints"),
-    ...[recordFilter("cp", "spec"), recordFilter("cp", "status"), recordFilter("answer")].map((filter) =>
-      pub(store, kvKey(bucket.records, filter), "§13.6 write checkpoints and their answers"),
-    ),
-    ...[customRecordFilter("spec"), customRecordFilter("status")].map((filter) =>
-      pub(store, kvKey(bucket.records, filter), "§13.4 write endpoints' own records"),
-    ),
+    ...stateRecordRows(space),
     pub(store, settlementFilter(space), "§13.6 settle checkpoints"),
     sub(store, settlementFilter(space), "wake endpoints that wait for a checkpoint"),
     pub(store, subjects.eptArmed, "§13.2 schedule timers"),

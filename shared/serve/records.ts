@@ -1,9 +1,13 @@
 /** Reads the two keys of an endpoint's record as one value (§13.4). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type TypedRow, readTyped } from "../broker/storage/typed-rows.ts";
 import type { z } from "zod";
+import { isKvTombstone, leaderNext } from "../broker/storage/reads.ts";
+import { type TypedRow, readTyped } from "../broker/storage/typed-rows.ts";
 import type { EndpointRecord } from "../protocol/api/record-shapes.ts";
-import type { SpaceNames } from "../protocol/base/names.ts";
+import { kvKey } from "../protocol/base/broker-subjects.ts";
+import { parseJson } from "../protocol/base/json.ts";
+import { type SpaceNames, bucketStream } from "../protocol/base/names.ts";
+import { endpointToken } from "../protocol/endpoint/names.ts";
 import { RegistrationSpec, RegistrationStatus } from "../protocol/ledger/service-rows.ts";
 import {
   INSTANCE_KIND,
@@ -51,4 +55,17 @@ export async function readRecord(store: Store, ref: RecordRef): Promise<Endpoint
     statusRevision: status?.revision ?? 0,
     ...observed,
   };
+}
+
+/** Uses the first registration, since all have the same owner. */
+export async function endpointOwner({ store, names }: Store, endpoint: string): Promise<string | undefined> {
+  const { records } = names.bucket;
+  const filter = kvKey(records, `svc.${endpointToken(endpoint)}.*.spec`);
+  for (let from = 1; ;) {
+    const row = await leaderNext(store, bucketStream(records), filter, from);
+    if (row === undefined) return undefined;
+    const spec = isKvTombstone(row.headers) ? undefined : RegistrationSpec.safeParse(parseJson(row.data)).data;
+    if (spec?.endpoint === endpoint) return spec.owner;
+    from = row.seq + 1;
+  }
 }

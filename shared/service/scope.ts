@@ -6,6 +6,7 @@
  * 2. Shutdown runs `onStop` callbacks, then `onClose` callbacks, then drains connections. Each phase runs once, and
  *    its callbacks run concurrently.
  */
+import { setMaxListeners } from "node:events";
 import { type ConnectOptions, type Connection, openConnection } from "../broker/connection/connect.ts";
 import type { OwnUsers } from "../broker/connection/self-minted-credential.ts";
 import type { Log } from "../daemon/log.ts";
@@ -103,6 +104,14 @@ export async function openScope<T extends object>(
     );
     throw error;
   }
+}
+
+/** A signal that aborts when the space stops accepting work. Any number of long polls may listen to it. */
+export function stopSignal({ onStop }: Pick<SpaceScope, "onStop">): AbortSignal {
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  onStop(() => stopping.abort());
+  return stopping.signal;
 }
 
 function connectOptions(

@@ -47,6 +47,7 @@ describe("cotal up", () => {
           "records",
           "reload-creds",
           "roster",
+          "watch",
         ]);
       } finally {
         await plane.stop();

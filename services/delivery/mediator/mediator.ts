@@ -13,6 +13,7 @@ import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
 import { READS_CLUSTER } from "../../../shared/protocol/api/reads-contract.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../../shared/serve/serve.ts";
 import { registryPage } from "../../../shared/serve/registry.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
 import { artifacts } from "./artifacts.ts";
 import { channels, frontier } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";
@@ -23,6 +24,7 @@ import { recipients } from "./recipients.ts";
 import { records } from "./records.ts";
 import { roster } from "./roster.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+import { watch } from "./watch.ts";
 
 export const createMediator = (space: string, store: NatsConnection, acl: AclReader): Mediator => ({
   space,
@@ -35,7 +37,8 @@ export const createMediator = (space: string, store: NatsConnection, acl: AclRea
 
 type ReadHandlers = Handlers<typeof READS_CLUSTER>;
 
-export function readHandlers(mediator: Mediator): HandlerTable {
+export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop">): HandlerTable {
+  const stopping = stopSignal(scope);
   const directory = createDirectory(mediator);
   // This annotation fails to compile unless the grants and the contract list the same reads.
   const handlers: { readonly [N in Name]: ReadHandlers[N] } = {
@@ -47,6 +50,7 @@ export function readHandlers(mediator: Mediator): HandlerTable {
     [Name.Artifacts]: (args) => artifacts(mediator, args),
     [Name.Endpoints]: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
     [Name.Records]: (args) => records(mediator, args),
+    [Name.Watch]: (args, { caller }) => watch(mediator, caller, args, stopping),
     [Name.Recipients]: (args, { caller }) => recipients({ ...mediator, directory }, caller, args),
   };
   return handlersOf(READS_CLUSTER, handlers);

@@ -1,5 +1,4 @@
 /** Starts the timer writer and the reconciler for one space, and returns the handlers of the checkpoint commands. */
-import { setMaxListeners } from "node:events";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
@@ -9,7 +8,7 @@ import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { STATE_CLUSTER } from "../../../shared/protocol/api/state-contract.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/serve.ts";
-import type { SpaceScope } from "../../../shared/service/scope.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
 import { recordCommand } from "../commands/record.ts";
 import type { SpaceContext } from "../context.ts";
 import { type CheckpointContext, approvalsCommand, checkpointCommand } from "./commands.ts";
@@ -27,12 +26,8 @@ export function startStateWriter(
   store: NatsConnection,
   hooks: TimerHooks = NO_TIMER_HOOKS,
 ): HandlerTable {
-  const stopping = new AbortController();
-  // Each long poll adds a listener.
-  setMaxListeners(0, stopping.signal);
-  scope.onStop(() => stopping.abort());
   const base = { ...space, store, writer: createWriter({ nc: store }) };
-  const context = { ...base, waiting: createWaitingList(base), stopping: stopping.signal };
+  const context = { ...base, waiting: createWaitingList(base), stopping: stopSignal(scope) };
 
   const consume = (spec: ConsumerSpec, run: (message: PulledMessage) => Promise<TimerResult>): void => {
     const handle = (message: PulledMessage): Promise<HandlerVerdict> => verdictOf(run(message), hooks);

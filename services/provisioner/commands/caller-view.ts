@@ -7,15 +7,15 @@
  *    changes owner.
  * 2. Every request reads from the stream leader, so a reduced grant applies immediately.
  */
-import { isKvTombstone, leaderLast, leaderNext } from "../../../shared/broker/storage/reads.ts";
+import { isKvTombstone, leaderLast } from "../../../shared/broker/storage/reads.ts";
 import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
 import { bucketStream } from "../../../shared/protocol/base/names.ts";
 import { parseCapability } from "../../../shared/protocol/endpoint/capabilities.ts";
 import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/protocol/api/caller-view-shapes.ts";
-import { type Caller, endpointToken } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { RegistrationSpec } from "../../../shared/protocol/ledger/service-rows.ts";
+import { endpointOwner } from "../../../shared/serve/records.ts";
 import type { SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 
@@ -27,7 +27,7 @@ export async function callerView(
   { endpoint, caller }: CallerViewArgs,
 ): Promise<CallerViewAnswer> {
   if (context.settings.auth === "open") return { capabilities: null };
-  if ((await ownerOf(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
+  if ((await endpointOwner(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
   const granted = await readCapabilities(context, caller);
   return { capabilities: granted.filter((text) => isForEndpoint(text, endpoint)) };
 }
@@ -35,19 +35,6 @@ export async function callerView(
 function isForEndpoint(text: string, endpoint: string): boolean {
   const capability = parseCapability(text);
   return capability?.kind === "endpoint" && capability.endpoint === endpoint;
-}
-
-/** Uses the first registration, since all have the same owner. */
-async function ownerOf({ store, names }: Store, endpoint: string): Promise<string | undefined> {
-  const { records } = names.bucket;
-  const filter = kvKey(records, `svc.${endpointToken(endpoint)}.*.spec`);
-  for (let from = 1; ;) {
-    const row = await leaderNext(store, bucketStream(records), filter, from);
-    if (row === undefined) return undefined;
-    const spec = isKvTombstone(row.headers) ? undefined : RegistrationSpec.safeParse(parseJson(row.data)).data;
-    if (spec?.endpoint === endpoint) return spec.owner;
-    from = row.seq + 1;
-  }
 }
 
 /** Returns an empty list if the lifecycle's ACL row is missing or invalid. */

@@ -9,7 +9,7 @@ import {
 } from "../../protocol/api/checkpoint-shapes.ts";
 import { StateCommand } from "../../protocol/api/state-contract.ts";
 import { canonicalDigest, digestHex } from "../../protocol/base/canonical.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../protocol/base/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import type { Call } from "../rpc/caller.ts";
 
@@ -47,7 +47,7 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
     const found = new Map<string, Approval>();
     let cursor: number | undefined = 0;
     while (cursor !== undefined) {
-      const page: ApprovalsAnswer = await send({ op: "list", cursor });
+      const page: ApprovalsAnswer = await send({ op: "list", cursor }).catch(explainDenial);
       for (const item of page.checkpoints) {
         const approval = ApprovalRequest.parse(item.approval);
         found.set(`${item.endpoint} ${item.token}`, { id: approvalId(item), ...item, approval });
@@ -71,4 +71,14 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
     return Checkpoint.parse((await send({ ...response, op: "answer", endpoint, token })).checkpoints[0]);
   };
   return { list, get, approve: answer, deny: (ref, response) => answer(ref, { ...response, deny: true }) };
+}
+
+/** The broker's denial names only a subject. */
+function explainDenial(thrown: unknown): never {
+  if (toCotalError(thrown).code !== ErrorCode.PermissionDenied) throw thrown;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "this actor may not answer approvals",
+    "use an actor that has the approve capability, which cotal actor grant and cotal mint add with --capability approve",
+  );
 }

@@ -5,13 +5,14 @@
 import { defineCluster } from "../contract/declare.ts";
 import * as shape from "./reads-shapes.ts";
 import { RecipientsAnswer, RecipientsArgs } from "./recipients-shapes.ts";
+import { WatchAnswer, WatchArgs } from "./record-shapes.ts";
 
 // An `ephemeral` command is plain request-reply: the request is not stored.
 const read = { class: "ephemeral", effect: "read" } as const;
 
 export const READS_CLUSTER = defineCluster({
   urn: "ai.cotal.reads.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     { name: "channels", ...read, input: shape.ChannelsArgs, output: shape.ChannelsAnswer },
     { name: "roster", ...read, input: shape.RosterArgs, output: shape.RosterAnswer },
@@ -21,6 +22,7 @@ export const READS_CLUSTER = defineCluster({
     { name: "artifacts", ...read, input: shape.ArtifactsArgs, output: shape.ArtifactsAnswer },
     { name: "endpoints", ...read, input: shape.EndpointsArgs, output: shape.EndpointsAnswer },
     { name: "records", ...read, input: shape.RecordsArgs, output: shape.RecordsAnswer },
+    { name: "watch", ...read, input: WatchArgs, output: WatchAnswer },
     { name: "recipients", ...read, input: RecipientsArgs, output: RecipientsAnswer },
   ],
 });

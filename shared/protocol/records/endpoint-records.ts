@@ -21,6 +21,9 @@ export const StatusRow = SpecRow.extend({ observedSpecRevision: z.int().nonnegat
 /** Matches one half of every custom record. */
 export const customRecordFilter = (half: RecordHalf): string => `*.record.*.*.${half}`;
 
+/** Matches every key that a client can watch. */
+export const WATCHED_RECORDS = [`${INSTANCE_KIND}.>`, "*.record.>"] as const;
+
 export const isCustomRecordKey = (key: string): boolean => /^[^.]+_[^.]+\.record\./.test(key);
 
 function kindPrefix(endpoint: string, kind: string): string {

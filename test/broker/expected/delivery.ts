@@ -81,6 +81,12 @@ export function deliveryReader(who: Who): Expected[] {
         ...pub(`$JS.API.STREAM.INFO.CHAT_${s}`, `$JS.API.DIRECT.GET.CHAT_${s}`),
         ...pub(`$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
         ...["acl", "channels", "records"].flatMap((bucket) => pub(`$JS.API.STREAM.MSG.GET.KV_cotal_${bucket}_${s}`)),
+        ...pub(
+          `$JS.API.STREAM.MSG.GET.EPE_${s}`,
+          `$JS.API.STREAM.INFO.EPE_${s}`,
+          `$JS.API.STREAM.INFO.KV_cotal_records_${s}`,
+        ),
+        ...sub(`cotal.${s}.epe.*.*.*.ev.>`, `$KV.cotal_records_${s}.svc.>`, `$KV.cotal_records_${s}.*.record.>`),
         ...["presence", "channels", "records", "acl", "members"].flatMap((bucket) =>
           pub(`$JS.API.DIRECT.GET.KV_cotal_${bucket}_${s}`),
         ),

@@ -67,6 +67,8 @@ export function spaceRestorer(who: Who): Expected[] {
         ),
         ...pub(...["channels", "members", "acl"].map((bucket) => kv(bucket, ">"))),
         ...pub(...["gate", "stage", "actor"].map((family) => kv("auth", `${family}.>`))),
+        ...pub(...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*"].map((key) => kv("records", key))),
+        ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
         ...pub(...["uid", "lifecycle", "frontier"].map((family) => kv("records", `${family}.>`))),
       ],
       deny: [],

@@ -83,7 +83,7 @@ export const callsOf = (endpoint: string, who: Who, ...commands: readonly string
 export const ISSUED_FAMILIES = ["v1", "attempt.v1", "bysource.v1"];
 
 /** Mediated reads available to every member. */
-export const MEMBER_READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records"];
+export const MEMBER_READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records", "watch"];
 
 /** Denied to every non-daemon client in front (§9). */
 export function untrustedMustNot(who: Who): Line[] {

@@ -20,6 +20,7 @@ const GROUPS: Readonly<Record<string, string>> = {
 };
 /** Managed agent commands (spawn, ps, run) are not implemented. */
 const OTHERS =
+  "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history join leave login logout mint " +
   "pending restore scatter send status tail trace up who whoami";
 

@@ -310,7 +310,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
   };
   const call = (command: string) => `pub cotal.main.ep.one.provisioner.${command}.<me>.*`;
   const read = (command: string) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`;
-  const READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records"];
+  const READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records", "watch"];
   const reads = [call("space"), ...READS.map(read)];
   const rail = "sub cotal.main.ep.reply.*.*.*.<me>.*";
   const FEED = "pub cotal.main.ep.one.delivery.members.<me>.*";
@@ -650,7 +650,8 @@ describe("the daemons' profiles", () => {
       "provisioner store cotal.main.epc.*",
     ]);
     const records = everyRow.filter(({ row }) => row.subject.includes("cotal_records_main.svc."));
-    expect(new Set(records.map(({ name }) => name))).toEqual(new Set(["provisioner"]));
+    const uses = new Set(records.map(({ name, row }) => `${name} ${row.op}`));
+    expect(uses).toEqual(new Set(["provisioner pub", "delivery-reader sub"]));
     const registering = everyRow.filter(
       ({ row }) => row.op === "pub" && row.subject.includes(".provisioner.register."),
     );

@@ -1,0 +1,95 @@
+/** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
+import type { Command } from "commander";
+import { type Approval, type Approvals, approvalsOf } from "../../shared/client/checkpoints/approvals.ts";
+import { memberCredentials } from "../auth/identity.ts";
+import { withSession } from "../connection/session.ts";
+import { Exit, UsageError } from "../exit.ts";
+import { jsonArgument } from "../json-argument.ts";
+import { examples } from "../output/help.ts";
+import type { Output } from "../output/output.ts";
+import { indented, oneLine } from "../output/text.ts";
+import { formatAge, withIsoTimestamps } from "../output/time.ts";
+import { type Invocation, handle } from "../program.ts";
+
+type AnswerOptions = { readonly value?: string; readonly note?: string };
+
+export function registerApprovals(program: Command): void {
+  const command = program
+    .command("approvals [id]")
+    .description("List the requests from agents, workflows and endpoints that wait for your answer, or show one.")
+    .addHelpText("after", examples("approvals", "approvals 3f9c01ab77e2 --json"));
+  handle<object>(command, list);
+}
+
+export function registerApprove(program: Command): void {
+  const command = program
+    .command("approve <id>")
+    .description("Approve a request listed by cotal approvals. Only the first answer counts.")
+    .addHelpText("after", examples("approve 3f9c01ab77e2", `approve 3f9c01ab77e2 --value '{"replicas":2}'`))
+    .option("--value <json>", "the answer, if the request has a schema: JSON, @FILE, or - for standard input")
+    .option("--note <text>", "a comment to store with the answer");
+  handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "approve", id));
+}
+
+export function registerDeny(program: Command): void {
+  const command = program
+    .command("deny <id>")
+    .description("Deny a request listed by cotal approvals. Only the first answer counts.")
+    .addHelpText("after", examples("deny 3f9c01ab77e2 --note 'wait for the review'"))
+    .option("--note <text>", "a reason to store with the answer");
+  handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "deny", id));
+}
+
+async function withApprovals<T>(
+  { options, out, target: getTarget }: Invocation<object>,
+  run: (approvals: Approvals) => Promise<T>,
+): Promise<T> {
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(approvalsOf(session)));
+}
+
+async function list(invocation: Invocation<object>, id?: string): Promise<Exit> {
+  const { out } = invocation;
+  const found = await withApprovals(invocation, async (approvals) =>
+    id === undefined ? approvals.list() : [await approvals.get(id)],
+  );
+  for (const approval of found) print(out, approval);
+  out.note(
+    found.length === 0 ? "Nothing is waiting for your approval." : "Answer with cotal approve ID or cotal deny ID.",
+  );
+  return Exit.Done;
+}
+
+/** Nothing is shortened, because the person must see everything that they approve. */
+function print(out: Output, { id, endpoint, token, approval, schema, createdAt, deadline }: Approval): void {
+  const { prompt, source, approver, details } = approval;
+  const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
+  const field = (label: string, value: unknown): string[] =>
+    value === undefined ? [] : [`  ${label}: ${oneLine(JSON.stringify(value))}`];
+  const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
+  out.item(
+    { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
+    `${out.style("bold", id)}  from ${from}, expires in ${formatAge(deadline - Date.now())}`,
+    `    ${indented(prompt, 4)}`,
+    ...field("details", details),
+    ...field("approver", approver),
+    ...field("schema of --value", schema),
+  );
+}
+
+async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "deny", id = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  const response = { value: await jsonArgument("--value", options.value), note: options.note };
+  const { endpoint, token, state } = await withApprovals(invocation, async (approvals) => {
+    const approval = await approvals.get(id);
+    if (verb === "approve" && approval.schema !== undefined && response.value === undefined) {
+      throw new UsageError("this request needs a value as its answer", {
+        next: `pass --value with JSON that matches the schema shown by cotal approvals ${id}`,
+      });
+    }
+    return approvals[verb](approval, response);
+  });
+  out.item({ kind: "answered", id, endpoint, token, state }, `${verb === "approve" ? "Approved" : "Denied"} ${id}.`);
+  return Exit.Done;
+}

@@ -1,0 +1,149 @@
+/**
+ * The `watch` read: one page of an endpoint's changed records or of its events (§13.5).
+ *
+ * Invariants
+ * 1. The caller's capabilities are read for every page, and again after waiting.
+ * 2. A changed record is returned with the current value of both keys, so a slow watcher never applies a partial update.
+ * 3. An event's publisher and name come from its subject. Malformed and oversized events are skipped.
+ */
+import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
+import { type StreamPosition, entriesAfter, waitForEntry } from "../../../shared/broker/storage/long-poll.ts";
+import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
+import {
+  MAX_RECORD_BYTES,
+  type RecordChange,
+  type WatchAnswer,
+  type WatchArgs,
+  type WatchedEvent,
+} from "../../../shared/protocol/api/record-shapes.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { hasProvenance } from "../../../shared/protocol/base/headers.ts";
+import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { SERVE_CAPABILITY, containsCapability } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { EndpointEvent } from "../../../shared/protocol/endpoint/envelope.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { parsePlaneSubject } from "../../../shared/protocol/endpoint/planes.ts";
+import { parseEventTopic } from "../../../shared/protocol/endpoint/topics.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import { INSTANCE_KIND, endpointRecordFilter, recordIdOf } from "../../../shared/protocol/records/endpoint-records.ts";
+import { eventFilter } from "../../../shared/protocol/records/events.ts";
+import { isStorable } from "../../../shared/protocol/records/storable.ts";
+import { endpointOwner, readRecord } from "../../../shared/serve/records.ts";
+import type { Mediator } from "./dependencies.ts";
+import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+
+const PAGE_ENTRIES = 200;
+
+export async function watch(
+  mediator: Mediator,
+  caller: Caller,
+  args: WatchArgs,
+  stopping: AbortSignal,
+): Promise<WatchAnswer> {
+  const source = sourceOf(mediator, args);
+  await assertMayWatch(mediator, caller, args);
+  if (args.wait && args.cursor !== undefined) {
+    await waitForEntry(mediator.store, { ...source, after: args.cursor }, stopping);
+    await assertMayWatch(mediator, caller, args);
+  }
+  const { firstSeq, lastSeq } = await streamState(mediator.store, source.stream);
+  const cursor = args.cursor ?? (args.of === "events" ? lastSeq : 0);
+  // A cursor past the end means that the broker lost its newest messages, or that the space was restored.
+  const isAhead = cursor > lastSeq;
+  if (args.of === "records") {
+    const position = { ...source, after: isAhead ? 0 : cursor };
+    const { items, ...page } = await readPage(
+      mediator,
+      position,
+      lastSeq,
+      async ({ subject }): Promise<RecordChange> => {
+        const id = recordIdOf(subject);
+        return { id, record: await readRecord(mediator, { ...args, id }) };
+      },
+    );
+    return { ...page, changes: items, gap: isAhead };
+  }
+  const position = { ...source, after: Math.min(cursor, lastSeq) };
+  const { items, ...page } = await readPage(mediator, position, lastSeq, eventReader(mediator));
+  return { ...page, events: items, gap: isAhead || (cursor > 0 && cursor + 1 < firstSeq) };
+}
+
+function sourceOf({ space, names }: Mediator, args: WatchArgs): Omit<StreamPosition, "after"> {
+  if (args.of === "events") return { stream: names.epe, filter: eventFilter(space, args.endpoint, args.event) };
+  const { records } = names.bucket;
+  return {
+    stream: bucketStream(records),
+    filter: kvKey(records, endpointRecordFilter(args.endpoint, args.kind, args.id)),
+  };
+}
+
+async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, args: WatchArgs): Promise<void> {
+  if (mediator.isOpen || (args.of === "records" && args.kind === INSTANCE_KIND)) return;
+  const { endpoint } = args;
+  const name = args.of === "records" ? args.kind : args.event;
+  const sufficient = name === undefined ? [endpoint] : [endpoint, `${endpoint}:${name}`];
+  const row = await readTyped(mediator.store, mediator.names.bucket.acl, ledgerKey.acl(principal, uid), AclRow);
+  const held = row?.value.capabilities ?? [];
+  if (held.some((capability) => sufficient.some((needed) => containsCapability(capability, needed)))) return;
+  if (held.includes(SERVE_CAPABILITY) && (await endpointOwner(mediator, endpoint)) === principal.owner) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `this actor may not watch these ${args.of} of ${endpoint}`,
+    `ask the operator for the capability ${sufficient.join(" or ")}`,
+  );
+}
+
+/** `lastSeq` must have been read before this call, so that the cursor can skip other subjects' messages up to it. */
+async function readPage<T>(
+  mediator: Mediator,
+  position: StreamPosition,
+  lastSeq: number,
+  read: (entry: StoredEntry) => Promise<T | undefined>,
+): Promise<{ items: T[]; cursor: number; more: boolean }> {
+  const items: T[] = [];
+  let cursor = position.after;
+  let entries = 0;
+  let bytesLeft = maxReplyBytes(mediator, SNAPSHOT_BYTES);
+  for await (const entry of entriesAfter(mediator.store, position)) {
+    const item = await read(entry);
+    bytesLeft -= encodeJson(item ?? null).length;
+    if (entries === PAGE_ENTRIES || (bytesLeft < 0 && entries > 0)) return { items, cursor, more: true };
+    if (item !== undefined) items.push(item);
+    entries += 1;
+    cursor = entry.seq;
+  }
+  return { items, cursor: Math.max(cursor, lastSeq), more: false };
+}
+
+/** Reads each instance's current epoch once per page. */
+function eventReader({ store, names }: Mediator): (entry: StoredEntry) => Promise<WatchedEvent | undefined> {
+  const epochs = new Map<string, number>();
+  return async ({ subject, data, headers, seq, timeMs }) => {
+    const address = parsePlaneSubject(subject);
+    if (address?.plane !== "epe" || data.length > MAX_RECORD_BYTES || hasProvenance(headers?.keys() ?? []))
+      return undefined;
+    const topic = parseEventTopic(address.topic);
+    const body = EndpointEvent.safeParse(parseJson(data)).data;
+    if (topic?.family !== "ev" || body?.topic !== address.topic || !isStorable(body.data)) return undefined;
+    const { endpoint, instanceId, epoch } = address;
+    const key = recordKey("svc", address, "status");
+    const current =
+      epochs.get(key) ?? (await readTyped(store, names.bucket.records, key, RegistrationStatus))?.value.epoch ?? epoch;
+    epochs.set(key, current);
+    return {
+      endpoint,
+      instanceId,
+      epoch,
+      event: topic.event,
+      data: body.data,
+      seq,
+      at: timeMs,
+      stale: epoch < current,
+    };
+  };
+}

@@ -1,0 +1,47 @@
+/** Publishes a hosted endpoint's events on its serving connection, whose credential fixes the instance and epoch. */
+import { randomUUID } from "node:crypto";
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { z } from "zod";
+import { createWriter } from "../broker/storage/write.ts";
+import { retryTransient } from "../client/rpc/transient.ts";
+import type { CallingInstance } from "../protocol/api/checkpoint-shapes.ts";
+import { MAX_RECORD_BYTES } from "../protocol/api/record-shapes.ts";
+import { badRequest } from "../protocol/base/errors.ts";
+import { encodeJson, parseJson } from "../protocol/base/json.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import type { ClusterDeclaration } from "../protocol/contract/declare.ts";
+import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, type EndpointEvent } from "../protocol/endpoint/envelope.ts";
+import { planeSubject } from "../protocol/endpoint/planes.ts";
+import { declaredEventTopic } from "../protocol/records/events.ts";
+import { assertStorable } from "../protocol/records/storable.ts";
+import { assertMatches, declaringCluster } from "./declared.ts";
+
+/** Publishes an event that is listed in a cluster's `events`, and resolves with its sequence once it is stored. */
+export type Emit = <Schema extends z.ZodType>(
+  event: { readonly name: string; readonly schema: Schema },
+  data: z.input<Schema>,
+) => Promise<number>;
+
+type Publisher = {
+  readonly space: string;
+  readonly instance: CallingInstance;
+  readonly clusters: readonly ClusterDeclaration[];
+  /** The connection changes whenever the credential is renewed. */
+  readonly nc: () => NatsConnection;
+  readonly stopping: AbortSignal;
+};
+
+export function createEmit({ space, instance, clusters, nc, stopping }: Publisher): Emit {
+  return async (event, data) => {
+    const topic = declaredEventTopic(declaringCluster(clusters, "events", event).urn, event.name);
+    assertMatches(event.schema, data, event.name);
+    const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data: data ?? null } satisfies EndpointEvent);
+    if (body.length > MAX_RECORD_BYTES) throw badRequest(`the event exceeds the limit of ${MAX_RECORD_BYTES} bytes`);
+    assertStorable(parseJson(body));
+    const subject = planeSubject(space, { plane: "epe", ...instance, topic });
+    // The message id makes a retry safe.
+    const options = { msgId: randomUUID() };
+    const append = () => createWriter({ nc: nc() }).append(spaceNames(space).epe, subject, body, options);
+    return (await retryTransient(append, stopping, DEFAULT_DEADLINE_MS)).seq;
+  };
+}

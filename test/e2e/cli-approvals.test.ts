@@ -1,0 +1,84 @@
+/** `cotal approvals`, `approve`, `deny` and `watch` in a space with sign-in, and what a restore keeps of their data. */
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import { approvalId } from "../../shared/client/index.ts";
+import type { CheckpointRequest, Host } from "../../shared/endpoint/index.ts";
+import { type TestPlane, cli, startPlane } from "../support/cli.ts";
+import { DEPLOY, deployed, hostDeploy, release } from "../support/deploy-endpoint.ts";
+
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+let plane: TestPlane;
+let host: Host;
+let owner: string;
+
+async function serve({ json, server, state }: TestPlane): Promise<Host> {
+  await json("endpoint", "assign", DEPLOY, "--owner", owner, "--space", "main");
+  return hostDeploy({ servers: [server], credentials: signedIn({ actor: "deploy", state, space: "main" }) });
+}
+
+beforeAll(async () => {
+  plane = await startPlane();
+  [owner = ""] = String((await plane.json("whoami"))[0]?.["principal"]).split(".");
+  await plane.json("actor", "grant", "deploy", "--capability", "serve");
+  host = await serve(plane);
+});
+afterAll(async () => {
+  await host.drain();
+  await plane.stop();
+});
+
+async function ask(token: string, terms: Partial<CheckpointRequest> = {}): Promise<string> {
+  const approval = { owner, prompt: "Deploy\u001b[2J now?" };
+  return approvalId(await host.checkpoints.create({ token, deadline: Date.now() + 3_600_000, approval, ...terms }));
+}
+const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", plane.state]);
+
+test("the user lists, approves and denies requests, and their other actors cannot", async () => {
+  const [first, second] = [await ask("first", { schema: { type: "integer" } }), await ask("second")];
+  expect(await plane.json("approvals")).toMatchObject([{ id: first }, { id: second }]);
+  expect((await plane.run("approvals", first)).out).toContain("Deploy\\u{1b}[2J now?");
+  expect((await plane.run("approve", second, "--as", "agent")).err).toContain("approve capability");
+  expect((await plane.run("approve", first)).err).toContain("pass --value");
+  await plane.json("approve", first, "--value", "3");
+  await plane.json("deny", second, "--note", "later");
+  expect(await host.checkpoints.wait("first")).toMatchObject({
+    state: "resumed",
+    answer: { value: 3, by: `${owner}.cli` },
+  });
+  expect(await host.checkpoints.wait("second")).toMatchObject({ state: "denied", answer: { note: "later" } });
+  expect((await plane.run("approve", second)).code).toBe(1);
+});
+
+test("watch prints records and events, and exits with 4 if too few arrive", async () => {
+  await host.records(release).create("web", { image: "1" });
+  expect(await watch("release", "--once")).toMatchObject({ code: 0, out: 'web spec {"image":"1"}\n' });
+  const watching = watch("--after", "0", "--count", "1", "--json");
+  await host.emit(deployed, "web");
+  expect((await watching).items()).toMatchObject([{ kind: "event", event: "deployed", data: "web" }]);
+  expect((await watch("--count", "1", "--timeout", "0.2")).code).toBe(4);
+});
+
+test("a restore keeps records, answers and waiting approvals", async () => {
+  const releases = host.records(release);
+  await releases.setStatus(await releases.create("kept", { image: "1" }), "running");
+  await plane.json("deny", await ask("answered"));
+  const open = await ask("open");
+  const backup = join(plane.state, "backup");
+  await plane.json("backup", "main", backup);
+  const restored = await startPlane("--space", "other");
+  let successor: Host | undefined;
+  try {
+    await restored.json("restore", backup);
+    successor = await serve(restored);
+    expect(await successor.records(release).get("kept")).toMatchObject({ status: "running", observedSpecRevision: 0 });
+    for (const token of ["answered", "open"]) {
+      expect(await successor.checkpoints.get(token)).toEqual(await host.checkpoints.get(token));
+    }
+    expect(await restored.json("approve", open, "--space", "main")).toMatchObject([{ state: "resumed" }]);
+  } finally {
+    await successor?.drain();
+    await restored.stop();
+  }
+});
