@@ -6,6 +6,7 @@
 import type { InboxItem } from "../../shared/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../../shared/client/publish/peer-label.ts";
 import { MessageKind } from "../../shared/protocol/chat/message.ts";
+import { AUTOMATIC_PART } from "../../shared/protocol/chat/parts.ts";
 import type { Item, Output, WriteResult } from "./output.ts";
 import { indented, oneLine } from "./text.ts";
 
@@ -45,7 +46,9 @@ function toLine(out: Output, item: InboxItem, viewerOwner: string): string {
 
 /** Non-text parts appear as `[kind]`. */
 function textOf({ parts, text }: InboxItem): string {
-  const placeholders = parts.filter(({ kind }) => kind !== "text").map(({ kind }) => `[${kind}]`);
+  const placeholders = parts
+    .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
+    .map(({ kind }) => `[${kind}]`);
   return [text, ...placeholders].filter((part) => part !== "").join(" ");
 }
 

@@ -51,7 +51,7 @@ export async function bundleCli(dir: string): Promise<string[]> {
 
 /** Bundles the programs that `cotal up` starts, with their dependencies. Returns the bundled files. */
 export async function bundleServices(dir: string): Promise<string[]> {
-  const files = ["launcher/background-main.ts", ...globSync("services/*/main.ts", { cwd: ROOT })];
+  const files = ["launcher/background-main.ts", ...globSync("services/**/main.ts", { cwd: ROOT })];
   const input = Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`]));
   return inputFiles(await build({ ...COMMON, input, output: { dir, chunkFileNames: "chunks/[name]-[hash].js" } }));
 }

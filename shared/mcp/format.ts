@@ -7,6 +7,7 @@ import { wellFormedJson } from "../protocol/base/json.ts";
 import type { InboxItem } from "../client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../client/publish/peer-label.ts";
 import type { CotalError } from "../protocol/base/errors.ts";
+import { AUTOMATIC_PART } from "../protocol/chat/parts.ts";
 
 /** Maximum size of a tool result, not counting a final summary line. */
 export const MAX_RESULT_BYTES = 16 * 1024;
@@ -86,7 +87,9 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
 
 function bodyOf(item: InboxItem, viewerOwner: string): string {
   if (item.kind === "dm" && item.notice !== undefined) return describeNotice(item.notice, viewerOwner);
-  const attachments = item.parts.filter(({ kind }) => kind !== "text").map((part) => JSON.stringify(part));
+  const attachments = item.parts
+    .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
+    .map((part) => JSON.stringify(part));
   return [item.text, ...attachments].filter(Boolean).join("\n");
 }
 

@@ -21,6 +21,10 @@ const INSTRUCTIONS =
 
 /** Supplies the session that tools run on. */
 export type AgentSource = {
+  /** Default: `TOOLS`. */
+  readonly tools?: readonly Tool[];
+  /** Replaces the instructions for an agent that polls its inbox. */
+  readonly instructions?: string;
   /** Returns the connected agent, or rejects with the reason why there is none. */
   readonly agent: (options: { readonly refresh: boolean }) => Promise<Agent>;
   /** Calls `listener` on permission updates. Resolves after the first call, or when the lookup fails or times out. */
@@ -45,7 +49,8 @@ export function serveTools(source: AgentSource, { input, output, signal, onError
 }
 
 async function createServer(source: AgentSource, transport: ConfirmingTransport): Promise<McpServer> {
-  const server = new McpServer({ name: "cotal", version: manifest.version }, { instructions: INSTRUCTIONS });
+  const { tools = TOOLS, instructions = INSTRUCTIONS } = source;
+  const server = new McpServer({ name: "cotal", version: manifest.version }, { instructions });
   const call = async (tool: Tool, args: Record<string, unknown>, context: ServerContext): Promise<CallToolResult> => {
     const { id, signal } = context.mcpReq;
     try {
@@ -63,7 +68,7 @@ async function createServer(source: AgentSource, transport: ConfirmingTransport)
     }
   };
   // All tools are listed until the permissions are known, because some clients fetch the list only once.
-  const registered = TOOLS.map((tool) => {
+  const registered = tools.map((tool) => {
     const config = {
       description: tool.description,
       inputSchema: tool.input,

@@ -32,6 +32,9 @@ export type ArtifactPart = {
 export type ExtensionPart = { kind: `${string}.${string}`; [key: string]: unknown };
 export type Part = TextPart | DataPart | ArtifactPart | ExtensionPart;
 
+/** Marks a reply that was sent for a managed agent, not by its model. Do not answer it automatically. */
+export const AUTOMATIC_PART = "ai.cotal.automatic";
+
 export function text(value: string): TextPart {
   return { kind: "text", text: value };
 }

@@ -1,0 +1,145 @@
+/** Assembles an ACP or terminal agent: its session, driver, tools, queue and scheduler. */
+import { randomUUID } from "node:crypto";
+import { join } from "node:path";
+import { managedAgent } from "../../../shared/client/auth/managed-agent.ts";
+import { connect } from "../../../shared/client/session/session.ts";
+import { jsonLine } from "../../../shared/mcp/format.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { joinChannels, rememberChannels } from "./channels.ts";
+import type { Controls, RunnerContext } from "./context.ts";
+import { openAcp } from "./drivers/acp.ts";
+import type { Child } from "./drivers/child.ts";
+import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
+import { isOwnTool } from "./drivers/vendors.ts";
+import { AgentFile } from "./files.ts";
+import { openToolSocket } from "./tools/socket.ts";
+import { senderFilter } from "./turns/accept.ts";
+import { admit, readInbox } from "./turns/intake.ts";
+import { createPermissions } from "./turns/permissions.ts";
+import { Heading } from "./turns/prompts.ts";
+import { InputQueue } from "./turns/queue.ts";
+import { refuseUnread } from "./turns/retire.ts";
+import { Scheduler } from "./turns/scheduler.ts";
+import { openStore } from "./turns/store.ts";
+import type { TurnContext } from "./turns/turn.ts";
+import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
+
+const MAX_PROMPT_LENGTH = 64 * 1024;
+const MAX_QUEUED_PROMPTS = 1000;
+
+/** `child` is the ACP program. Without one, the agent is started in a terminal. */
+export async function driveAgent(runner: RunnerContext, child: Child | undefined): Promise<Controls> {
+  const { dir, launch, stopping } = runner;
+  const store = openStore(dir);
+  const permissions = createPermissions(runner);
+  const tools = await openToolSocket(runner);
+  stopping.throwIfAborted();
+  const [connected, driver] = await Promise.all([
+    connect({ ...managedAgent(join(dir, AgentFile.Access)), signal: stopping }),
+    child === undefined
+      ? openTerminal(runner)
+      : openAcp(runner, child, store, async (call) => isOwnTool(call, tools.names()) || permissions.request(call)),
+  ]);
+  void connected.closed.then(runner.fail);
+  await joinChannels(runner, connected, store);
+  stopping.throwIfAborted();
+
+  const session = rememberChannels(connected, store);
+  const queue = new InputQueue(store);
+  const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
+  const workflows = createWorkflowTurns(dir, store, queue);
+  const context: TurnContext = { ...runner, session, store, queue, accepts, permissions, workflows };
+  for (const input of store.state.unread.filter(({ from }) => accepts(from))) queue.add(input);
+  // In an open space this creates the inbox, which must exist before the agent is reported as ready.
+  await session.listen({ role: false });
+  store.saveSoon();
+  const scheduler = new Scheduler(context, driver);
+  tools.start({ ...context, turn: () => scheduler.turn });
+  receiveUntilStopped(context, scheduler);
+  publishPresence(context, scheduler);
+  return {
+    ...turnControls(context, scheduler),
+    ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
+  };
+}
+
+function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
+  const { session, queue, store, transcript } = context;
+  const stopReading = readInbox(
+    session,
+    (item) => (item.kind === "ask" && !scheduler.fetchesRole ? item.nak(0) : admit(context, item)),
+    (message) => transcript.add("runner", `Inbox error: ${message}`),
+  );
+  context.onStop(async (how) => {
+    stopReading();
+    if (how !== "failure") scheduler.turn?.excuse();
+    store.save();
+    void session.pauseRole();
+    queue.release(queue.all());
+    if (how === "retire") await refuseUnread(session, store);
+    await session.drain();
+  });
+}
+
+/** Every peer can read presence, so it has a condition's code but not the provider's message. */
+function publishPresence({ session, status, stopping }: TurnContext, scheduler: Scheduler): void {
+  status.watch(({ state }) => {
+    const code = state === "waiting" ? "approval" : scheduler.condition;
+    session.setPresence({
+      status: state === "idle" || state === "working" ? state : "waiting",
+      condition: code === undefined ? null : { code },
+      ...(state === "idle" ? { activity: null } : {}),
+    });
+  }, stopping);
+}
+
+function assertAccepted({ accepts, launch }: TurnContext, from: string): void {
+  if (accepts(from)) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `${launch.access.name} does not accept prompts from ${from}`,
+    "add the sender to acceptFrom in its persona",
+  );
+}
+
+function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
+  const { session, queue, workflows, permissions } = context;
+  return {
+    interrupt: () => scheduler.interrupt(),
+    pause: ({ reason = "paused on request" }) => scheduler.pause(reason),
+    resume: () => scheduler.resume(),
+    decide: permissions.decide,
+    turn: (turn) => {
+      assertAccepted(context, turn.from);
+      return workflows.submit(turn);
+    },
+    cancelTurn: ({ id }) => {
+      if (scheduler.turn?.key === workflowKey(id)) scheduler.interrupt();
+      workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });
+    },
+    prompt: ({ from, text }) => {
+      assertAccepted(context, from);
+      if (text.length > MAX_PROMPT_LENGTH)
+        throw badRequest(`a prompt can have at most ${MAX_PROMPT_LENGTH} characters`);
+      if (queue.all().length >= MAX_QUEUED_PROMPTS)
+        throw notExecuted(ErrorCode.ResourceExhausted, "the agent's queue is full");
+      const lines = [jsonLine({ kind: "prompt", from, name: from.split(".")[1], text })];
+      queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, lines });
+    },
+    join: async ({ channel }) => void (await session.join(channel, { replay: false })),
+    leave: async ({ channel }) => void (await session.leave(channel)),
+  };
+}
+
+function terminalControls(context: TurnContext, scheduler: Scheduler, terminal: TerminalDriver): Controls {
+  return {
+    attach: terminal.attach,
+    resize: terminal.resize,
+    // A terminal program can be busy without a turn.
+    interrupt: () => (scheduler.turn === undefined ? terminal.cancel() : scheduler.interrupt()),
+    input: ({ from, data }) => {
+      assertAccepted(context, from);
+      terminal.write(data);
+    },
+  };
+}

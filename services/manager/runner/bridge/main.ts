@@ -1,0 +1,10 @@
+/** The MCP server command that an agent runs. It connects standard input and output to its runner's socket. */
+import { connect } from "node:net";
+
+const socket = connect(process.argv[2] ?? "");
+socket.on("error", ({ message }) => {
+  console.error(`cannot reach the Cotal runner: ${message}`);
+  process.exitCode = 1;
+});
+socket.on("close", () => process.stdin.destroy());
+process.stdin.pipe(socket).pipe(process.stdout);

@@ -1,0 +1,113 @@
+/** Works out an agent program's command line and environment from its persona and preset. */
+import { accessSync, constants, statSync } from "node:fs";
+import { delimiter, join, resolve } from "node:path";
+import { PRESET_NAMES, type Persona, type PresetName } from "../../../shared/agents/persona.ts";
+import { ACCESS_VARIABLE } from "../../../shared/client/auth/managed-agent.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { AgentCommand, Launch } from "./control/protocol.ts";
+import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
+import { type Environment, PRESETS } from "./presets.ts";
+import { standingInstructions } from "./turns/prompts.ts";
+
+/** What any program needs to find its files, format text and reach the network. */
+const BASIC_VARIABLES = [
+  /^(?:PATH|HOME|USER|LOGNAME|SHELL|TMPDIR|TZ|LANG|LC_\w+|XDG_\w+_HOME)$/,
+  /^(?:https?|all|no)_proxy$/i,
+  /^(?:SSL_CERT_FILE|SSL_CERT_DIR|NODE_EXTRA_CA_CERTS)$/,
+];
+
+const cannotStart = (persona: Persona, why: string, next: string): CotalError =>
+  notExecuted(ErrorCode.FailedPrecondition, `cannot start ${persona.name}: ${why}`, next);
+
+export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) => boolean): Environment {
+  const isPassed = (name: string): boolean =>
+    BASIC_VARIABLES.some((names) => names.test(name)) || also?.(name) === true;
+  return Object.fromEntries(
+    Object.entries(env).flatMap(([name, value = ""]) => (value !== "" && isPassed(name) ? [[name, value]] : [])),
+  );
+}
+
+/** Returns the first preset whose program is on PATH. */
+export function installedPreset(env: NodeJS.ProcessEnv): PresetName | undefined {
+  return PRESET_NAMES.find((name) => {
+    const { program } = PRESETS[name];
+    return program !== undefined && findExecutable(program, ".", env) !== undefined;
+  });
+}
+
+/** Finds the persona's program. Throws if it, the directory or a variable that the persona names is missing. */
+export function checkLaunch(
+  persona: Persona,
+  cwd: string,
+  env: NodeJS.ProcessEnv = process.env,
+): Pick<AgentCommand, "preset" | "file" | "args"> {
+  if (statSync(cwd, { throwIfNoEntry: false })?.isDirectory() !== true) {
+    throw cannotStart(persona, `${cwd} is not a directory`, "create it, or change the persona's cwd");
+  }
+  const unset = persona.env?.find((name) => (env[name] ?? "") === "");
+  if (unset !== undefined) {
+    throw cannotStart(persona, `${unset} is not set in the manager's environment`, "set it and restart the space");
+  }
+  const preset = persona.agent ?? (persona.command === undefined ? installedPreset(env) : "acp");
+  if (preset === undefined) {
+    throw cannotStart(persona, "no known agent program is on PATH", "install one, or set agent: scripted to try Cotal");
+  }
+  if (preset === "scripted") return { preset, file: process.execPath, args: [] };
+  const [program = PRESETS[preset].program, ...args] = persona.command ?? [];
+  if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");
+  const file = findExecutable(program, cwd, env);
+  if (file !== undefined) return { preset, file, args };
+  throw cannotStart(
+    persona,
+    `the program ${program} was not found or is not executable`,
+    persona.command === undefined
+      ? `install it with npm install -g ${PRESETS[preset].package}`
+      : "check the persona's command and the manager's PATH",
+  );
+}
+
+function findExecutable(program: string, cwd: string, env: NodeJS.ProcessEnv): string | undefined {
+  const directories = program.includes("/") ? [cwd] : (env["PATH"] ?? "").split(delimiter).filter(Boolean);
+  return directories.map((directory) => resolve(directory, program)).find(isExecutable);
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+/** Also writes the files that the command refers to. */
+export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.ProcessEnv): AgentCommand {
+  const { persona, access, user } = launch;
+  const found = checkLaunch(persona, launch.cwd, managerEnv);
+  const { driver, variables, configure } = PRESETS[found.preset];
+  const env = basicEnvironment(managerEnv, (name) => persona.env?.includes(name) || variables?.test(name) === true);
+  const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
+  const configured = configure?.({ persona, env, write, instructions: standingInstructions(launch) });
+  const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), socketPath(dir, "mcp")] };
+  const options = Object.entries(persona.launchOptions ?? {}).map(
+    ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),
+  );
+  const args = found.preset === "scripted" ? [runnerProgram("scripted/main", launch.build)] : found.args;
+  return {
+    ...found,
+    mcp,
+    args: [...args, ...(configured?.args ?? []).filter((arg) => !args.includes(arg)), ...options],
+    env: {
+      ...env,
+      ...configured?.env,
+      ...(user === undefined ? {} : { HOME: user.home }),
+      COTAL_AGENT_NAME: access.name,
+      ...(driver === "program"
+        ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) }
+        : { COTAL_MCP_SOCKET: socketPath(dir, "mcp") }),
+      ...(driver === "terminal"
+        ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp } })) }
+        : {}),
+    },
+  };
+}

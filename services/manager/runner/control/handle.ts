@@ -1,0 +1,195 @@
+/**
+ * The manager's side of a runner: starts or adopts the process, and controls it.
+ *
+ * Invariants
+ * 1. A runner does nothing until it has read its launch, which is sent only after its process identity is on disk.
+ *    So a crash of the manager never leaves a runner that the next manager cannot find.
+ * 2. `exited` resolves only after the runner is gone and the agent program's process group has been killed.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, openSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { deferred } from "../../../../shared/async/deferred.ts";
+import { pause, waitAtMost } from "../../../../shared/async/wait.ts";
+import {
+  type ProcessIdentity,
+  identify,
+  isAlive,
+  signalProcess,
+  waitForProcessExit,
+} from "../../../../shared/daemon/process-identity.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { basicEnvironment, prepareCommand } from "../command.ts";
+import { signalGroup } from "../drivers/child.ts";
+import {
+  AgentFile,
+  prepareDirectories,
+  readJson,
+  readStatus,
+  removeSockets,
+  replaceFile,
+  runnerProgram,
+  socketPath,
+  writeAccess,
+} from "../files.ts";
+import type { AttachFrame, Commands, Launch, RunnerInput, RunnerStatus } from "./protocol.ts";
+import { fromFailure, request } from "./socket.ts";
+
+export { checkLaunch } from "../command.ts";
+export { notifyRetired } from "../turns/retire.ts";
+
+type Result<Op extends keyof Commands> = Awaited<ReturnType<Commands[Op]>>;
+
+export type Runner = {
+  readonly identity: ProcessIdentity;
+  /** Resolves when the agent can take a turn, or for an SDK program when its process has started. */
+  readonly ready: Promise<void>;
+  readonly exited: Promise<RunnerStatus>;
+  readonly status: () => RunnerStatus;
+  /** Calls `listener` now and after each change. */
+  readonly onStatus: (listener: (status: RunnerStatus) => void) => void;
+  /** Rejects with `unavailable` if the runner exits first. Aborting ends only the wait. */
+  readonly call: <Op extends keyof Commands>(
+    op: Op,
+    args: Parameters<Commands[Op]>[0],
+    signal?: AbortSignal,
+  ) => Promise<Result<Op>>;
+  /** Yields the screen or recent transcript, then what follows. Throws `unavailable` when the runner exits. */
+  readonly attach: (signal: AbortSignal) => AsyncGenerator<AttachFrame, void>;
+  readonly stop: (options?: { readonly retire?: boolean }) => Promise<void>;
+  /** Stops watching the runner and leaves it running. `ready` and `exited` then stay pending. */
+  readonly release: () => void;
+};
+
+const STOP_MS = 8000;
+const KILL_MS = 2000;
+const RECONNECT_MS = 15;
+/** There is one runner per agent and it is mostly idle, so memory matters more than throughput. */
+const NODE_FLAGS = ["--max-semi-space-size=1", "--v8-pool-size=1"];
+
+/** Calls for one directory must not overlap. */
+export async function startRunner(directory: string, launch: Launch, env = process.env): Promise<Runner> {
+  const dir = resolve(directory);
+  if (liveRunner(dir) !== undefined) throw notExecuted(ErrorCode.Conflict, `${launch.access.name} is already running`);
+  const { turns, tokens } = await cleanUp(dir);
+  prepareDirectories(dir, launch.user);
+  const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
+  const { description, tags, model } = launch.persona;
+  const card = { description, tags, meta: { connector: input.command.preset, model } };
+  writeAccess(dir, { card, ...launch.access }, launch.user);
+  const status: RunnerStatus = { state: "starting", turns, tokens, permissions: [] };
+  replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
+
+  const crashLog = openSync(join(dir, AgentFile.Crash), "a", 0o600);
+  const child = spawn(process.execPath, [...NODE_FLAGS, runnerProgram("main", launch.build), dir], {
+    cwd: "/",
+    env: basicEnvironment(env, (name) => name === "NODE_COMPILE_CACHE"),
+    detached: true,
+    stdio: ["pipe", "ignore", crashLog],
+  });
+  closeSync(crashLog);
+  await once(child, "spawn");
+  child.unref();
+  // A broken pipe means that the runner has exited, which `ready` reports.
+  child.stdin?.on("error", () => undefined);
+  try {
+    const identity = identify(child.pid ?? 0);
+    if (identity === undefined) throw fromFailure(crashFailure(dir));
+    replaceFile(join(dir, AgentFile.Runner), JSON.stringify(identity));
+    child.stdin?.write(JSON.stringify(input));
+    return watchRunner(dir, identity);
+  } finally {
+    child.stdin?.end();
+  }
+}
+
+/** Returns undefined if no runner is alive, after killing an agent program that outlived it. */
+export async function adoptRunner(dir: string): Promise<Runner | undefined> {
+  const identity = liveRunner(dir);
+  if (identity !== undefined) return watchRunner(dir, identity);
+  await cleanUp(dir);
+  return undefined;
+}
+
+function liveRunner(dir: string): ProcessIdentity | undefined {
+  const identity = readJson<ProcessIdentity>(dir, AgentFile.Runner);
+  return identity !== undefined && isAlive(identity) ? identity : undefined;
+}
+
+function crashFailure(dir: string): NonNullable<RunnerStatus["failure"]> {
+  const next = `see cotal logs and ${join(dir, AgentFile.Crash)}`;
+  return { code: ErrorCode.Unavailable, message: "the agent's runner was killed or crashed", next };
+}
+
+/** A process group without its leader is known to be the agent's only if the runner has `justExited`. */
+async function cleanUp(dir: string, justExited = false): Promise<RunnerStatus> {
+  const { program, ...last } = readStatus(dir);
+  if (program !== undefined && (isAlive(program) || (justExited && identify(program.pid) === undefined))) {
+    signalGroup(program.pid, "SIGKILL");
+    await waitForProcessExit(program, KILL_MS);
+  }
+  removeSockets(dir);
+  return last.state === "stopped" ? last : { ...last, state: "stopped", permissions: [], failure: crashFailure(dir) };
+}
+
+function watchRunner(dir: string, identity: ProcessIdentity): Runner {
+  const path = socketPath(dir, "control");
+  const released = new AbortController();
+  const listeners = new Set<(status: RunnerStatus) => void>();
+  const reached = deferred<void>();
+  const started = deferred<RunnerStatus>();
+  const exited = deferred<RunnerStatus>();
+  let status = readStatus(dir);
+
+  const update = (next: RunnerStatus): void => {
+    status = next;
+    reached.resolve();
+    if (next.state !== "starting") started.resolve(next);
+    for (const listener of listeners) listener(next);
+  };
+  const follow = async (): Promise<void> => {
+    while (!released.signal.aborted && isAlive(identity)) {
+      try {
+        for await (const next of request<RunnerStatus>(path, { op: "status", args: {} }, released.signal)) update(next);
+      } catch {
+        // The runner is not listening yet, or is exiting.
+        await pause(RECONNECT_MS, released.signal);
+      }
+    }
+    if (released.signal.aborted) return;
+    update(await cleanUp(dir, true));
+    exited.resolve(status);
+  };
+  follow().catch(() => exited.resolve({ ...status, state: "stopped", failure: crashFailure(dir) }));
+
+  const ready = started.promise.then(({ state, failure }) => {
+    if (state === "stopped")
+      throw fromFailure(failure ?? { code: ErrorCode.Unavailable, message: "the agent was stopped" });
+  });
+  // A caller may wait for `exited` alone.
+  ready.catch(() => undefined);
+  const call = async <T>(op: string, args: unknown, signal?: AbortSignal): Promise<T> => {
+    await reached.promise;
+    for await (const value of request<T>(path, { op, args }, signal)) return value;
+    throw signal?.reason;
+  };
+  return {
+    identity,
+    ready,
+    exited: exited.promise,
+    status: () => status,
+    onStatus: (listener) => {
+      listeners.add(listener);
+      listener(status);
+    },
+    call,
+    attach: (signal) => request(path, { op: "attach", args: {} }, signal),
+    stop: async (options = {}) => {
+      if (isAlive(identity)) call("stop", options).catch(() => signalProcess(identity, "SIGTERM"));
+      if (!(await waitForProcessExit(identity, STOP_MS))) signalProcess(identity, "SIGKILL");
+      await waitAtMost(exited.promise, 2 * KILL_MS);
+    },
+    release: () => released.abort(),
+  };
+}

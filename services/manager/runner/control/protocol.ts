@@ -1,0 +1,145 @@
+/**
+ * What a manager and its runners exchange. Runners outlive an upgrade of the manager, so only add to these types.
+ *
+ * Each connection to the control socket carries one request as a JSON line, then one or more replies.
+ */
+import type { Persona, PresetName } from "../../../../shared/agents/persona.ts";
+import type { AgentAccess } from "../../../../shared/client/auth/managed-agent.ts";
+import type { ProcessIdentity } from "../../../../shared/daemon/process-identity.ts";
+import type { Json } from "../../../../shared/protocol/base/canonical.ts";
+import type { ErrorCode } from "../../../../shared/protocol/base/errors.ts";
+
+export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
+
+export type Launch = {
+  /** With the spawn's overrides applied, and the permissions that were actually granted. */
+  readonly persona: Persona;
+  readonly access: AgentAccess;
+  /** The agent's absolute working directory. */
+  readonly cwd: string;
+  /** Starts a new conversation instead of reopening the last one. */
+  readonly fresh?: boolean | undefined;
+  /** Runs the agent program as this user. The runner keeps the manager's, so the agent cannot control it. */
+  readonly user?: OsUser | undefined;
+  readonly timings?: Partial<Timings>;
+  /** A directory of built programs to use instead of this installation's. */
+  readonly build?: string | undefined;
+};
+
+export type AgentCommand = {
+  readonly preset: PresetName;
+  readonly file: string;
+  readonly args: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  /** The MCP server that the agent is told to run. */
+  readonly mcp: { readonly command: string; readonly args: string[] };
+};
+
+/** What a runner reads from standard input. */
+export type RunnerInput = { readonly launch: Launch; readonly command: AgentCommand };
+
+export const DEFAULT_TIMINGS = {
+  /** How long channel posts are collected before they start a turn. */
+  batchMs: 5000,
+  /** The first delay after a failed turn. */
+  retryMs: 2000,
+  /** How long an agent has to end a cancelled turn before it is killed. */
+  cancelMs: 10_000,
+  /** How long a terminal must be silent for its turn to end. */
+  quietMs: 2000,
+  /** How long an agent may take to connect to our tools before it gets a warning. */
+  toolsMs: 10_000,
+  approvalMs: 30 * 60_000,
+  startMs: 120_000,
+};
+export type Timings = typeof DEFAULT_TIMINGS;
+
+export type Failure = { readonly code: ErrorCode; readonly message: string; readonly next?: string | undefined };
+
+/** A tool call that waits for a decision. Times are epoch milliseconds. */
+export type PermissionRequest = {
+  readonly id: string;
+  readonly title: string;
+  readonly detail: string;
+  readonly expiresAt: number;
+};
+
+export type RunnerStatus = {
+  /** `waiting` means that a permission request is open. */
+  readonly state: "starting" | "idle" | "working" | "waiting" | "paused" | "stopped";
+  /** Why the agent is paused. */
+  readonly reason?: string | undefined;
+  readonly warning?: string | undefined;
+  /** The agent program, which leads a process group. */
+  readonly program?: ProcessIdentity | undefined;
+  /** Totals across restarts. */
+  readonly turns: number;
+  readonly tokens?: number | undefined;
+  readonly permissions: readonly PermissionRequest[];
+  /** Why the runner stopped, unless it was asked to. */
+  readonly failure?: Failure | undefined;
+  /** Set if the agent program exited by itself, and not on a signal. */
+  readonly exitCode?: number | undefined;
+};
+
+/** A workflow's `turn`, or with `schema` its `ask`. */
+export type WorkflowTurn = {
+  readonly id: string;
+  /** The caller as `owner.actor`, which `acceptFrom` must allow. */
+  readonly from: string;
+  readonly run?: string | undefined;
+  readonly step?: string | undefined;
+  readonly prompt?: string | undefined;
+  readonly notices?: readonly unknown[] | undefined;
+  /** Maps each field to `string`, `number`, `boolean`, `array`, `record` or `null`. */
+  readonly schema?: Readonly<Record<string, string>> | undefined;
+  /** How many turns the agent gets to give a valid answer. Default: 1. */
+  readonly attempts?: number | undefined;
+};
+
+export type TurnOutcome =
+  | { readonly status: "done" | "blocked" | "handoff"; readonly to?: string; readonly note?: string }
+  | { readonly status: "answered"; readonly value: { readonly [field: string]: Json } }
+  | { readonly status: "unanswered" | "failed" | "cancelled"; readonly note: string };
+export type TurnResult = TurnOutcome & { readonly at: number };
+
+export type TranscriptEntry = {
+  /** Increases by one per entry, across restarts. */
+  readonly seq: number;
+  readonly at: number;
+  readonly kind: "prompt" | "text" | "tool" | "permission" | "turn" | "output" | "runner";
+  /** May contain line breaks, but no other control characters. */
+  readonly text: string;
+  readonly tokens?: number | undefined;
+};
+
+/** A `screen` frame redraws a whole terminal. It comes first, and again after a slow viewer has missed output. */
+export type AttachFrame =
+  | { readonly kind: "screen"; readonly data: string; readonly cols: number; readonly rows: number }
+  | { readonly kind: "output"; readonly data: string }
+  | { readonly kind: "entry"; readonly entry: TranscriptEntry };
+
+/** Requests with one reply. */
+export type Commands = {
+  /** Cancels the running turn. Its messages are not retried. */
+  interrupt(args: object): void;
+  /** Starts no more turns until `resume`, even after a restart. */
+  pause(args: { readonly reason?: string }): void;
+  resume(args: object): void;
+  /** Replies when the turn has ended. A repeated id joins the turn or gets its stored result. */
+  turn(args: WorkflowTurn): Promise<TurnResult>;
+  cancelTurn(args: { readonly id: string }): void;
+  decide(args: { readonly id: string; readonly allow: boolean; readonly by?: string }): void;
+  /** Queues a turn whose answer goes only to the transcript. */
+  prompt(args: { readonly from: string; readonly text: string }): void;
+  input(args: { readonly from: string; readonly data: string }): void;
+  resize(args: { readonly cols: number; readonly rows: number }): void;
+  join(args: { readonly channel: string }): Promise<void>;
+  leave(args: { readonly channel: string }): Promise<void>;
+  /** With `retire`, the senders of unread requests are told that no answer will come. */
+  stop(args: { readonly retire?: boolean }): void;
+};
+
+/** `op` is one of `Commands`, or `status` or `attach`, which get replies until either side disconnects. */
+export type ControlRequest = { readonly op: string; readonly args: unknown };
+export type ControlReply = { readonly value?: unknown; readonly error?: Failure };

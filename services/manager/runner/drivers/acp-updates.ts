@@ -1,0 +1,55 @@
+/** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
+import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { Transcript } from "../transcript.ts";
+import { tokensOf } from "./vendors.ts";
+
+const MAX_TEXT_LENGTH = 100_000;
+const MAX_INPUT_LENGTH = 500;
+
+export type TurnUpdates = {
+  readonly add: (update: SessionUpdate) => void;
+  /** A permission request may give only the id of a tool call that an earlier update described. */
+  readonly complete: (toolCall: ToolCallUpdate) => ToolCallUpdate;
+  /** The text is the last passage that the agent wrote, without what it wrote before earlier tool calls. */
+  readonly finish: () => { readonly text: string; readonly tokens: number | undefined };
+};
+
+export function collectUpdates(transcript: Transcript): TurnUpdates {
+  const running = new Map<string, ToolCallUpdate>();
+  let passage = "";
+  let text = "";
+  let tokens: number | undefined;
+  const complete: TurnUpdates["complete"] = (call) => ({ ...running.get(call.toolCallId), ...call });
+  const endPassage = (): void => {
+    transcript.add("text", passage);
+    text = passage.trim() || text;
+    passage = "";
+  };
+  const trackTool = (update: ToolCallUpdate): void => {
+    const call = complete(update);
+    const title = call.title ?? "Tool call";
+    if (!running.has(call.toolCallId)) {
+      endPassage();
+      const input = call.rawInput === undefined ? "" : JSON.stringify(call.rawInput);
+      transcript.add("tool", `${title} ${input === "{}" ? "" : transcript.clean(input, MAX_INPUT_LENGTH)}`);
+    }
+    running.set(call.toolCallId, call);
+    if (call.status !== "completed" && call.status !== "failed") return;
+    running.delete(call.toolCallId);
+    transcript.add("tool", `${title}: ${call.status}`);
+  };
+  return {
+    add: (update) => {
+      if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
+      if (update.sessionUpdate !== "agent_message_chunk") return;
+      if (update.content.type === "text") passage += update.content.text.slice(0, MAX_TEXT_LENGTH - passage.length);
+      const used = tokensOf(update);
+      if (used !== undefined) tokens = (tokens ?? 0) + used;
+    },
+    complete,
+    finish: () => {
+      endPassage();
+      return { text, tokens };
+    },
+  };
+}

@@ -1,0 +1,84 @@
+/** Starts the agent program in its own process group, and ties its lifetime to the runner's. */
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { once } from "node:events";
+import { waitAtMost } from "../../../../shared/async/wait.ts";
+import { identify } from "../../../../shared/daemon/process-identity.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import type { RunnerContext } from "../context.ts";
+import { outputRecorder, readTranscript } from "../transcript.ts";
+
+export type Child = ChildProcessWithoutNullStreams;
+/** An exit code, or the name of a signal. */
+export type Exit = number | string;
+
+const GRACE_MS = 2000;
+/** A grandchild may keep the pipes open after the program has exited. */
+const LAST_OUTPUT_MS = 100;
+const QUOTED_OUTPUT_LENGTH = 400;
+
+export function signalGroup(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(-pid, signal);
+  } catch (error) {
+    // macOS reports EPERM for a group of zombies.
+    if (!["ESRCH", "EPERM"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+  }
+}
+
+export async function startChild(context: RunnerContext): Promise<Child> {
+  const { file, args, env } = context.command;
+  const { cwd, user } = context.launch;
+  const child = spawn(file, args, { cwd, env, detached: true, uid: user?.uid, gid: user?.gid });
+  if (child.pid === undefined) {
+    const [error] = (await once(child, "error")) as [NodeJS.ErrnoException];
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `cannot run ${file}: ${error.code}`,
+      "check its #! line and permissions",
+    );
+  }
+  // A broken pipe means that the program has exited, which is reported below.
+  child.stdin.on("error", () => undefined);
+  for (const stream of context.preset.driver === "acp" ? [child.stderr] : [child.stderr, child.stdout]) {
+    const record = outputRecorder(context.transcript);
+    stream
+      .setEncoding("utf8")
+      .on("data", record)
+      .on("end", () => record("\n"));
+  }
+  const closed = once(child, "close");
+  const exited = once(child, "exit").then(() => waitAtMost(closed, LAST_OUTPUT_MS));
+  superviseProgram(
+    context,
+    child.pid,
+    exited.then(() => child.signalCode ?? child.exitCode ?? 0),
+  );
+  return child;
+}
+
+export function superviseProgram(context: RunnerContext, pid: number, exited: Promise<Exit>): void {
+  const { status, transcript } = context;
+  context.onStop(async () => {
+    signalGroup(pid, context.preset.driver === "terminal" ? "SIGHUP" : "SIGTERM");
+    await waitAtMost(exited, GRACE_MS);
+    signalGroup(pid, "SIGKILL");
+    await waitAtMost(exited, GRACE_MS);
+  });
+  status.save({ program: identify(pid) });
+  transcript.add("runner", `Started the ${context.command.preset} agent (pid ${pid})`);
+  void exited.then((exit) => {
+    if (context.stopping.aborted) return;
+    if (typeof exit === "number") status.set({ exitCode: exit });
+    const how = typeof exit === "number" ? `exited with code ${exit}${lastOutput(context)}` : `was killed by ${exit}`;
+    context.fail(notExecuted(ErrorCode.FailedPrecondition, `the program of ${context.launch.access.name} ${how}`));
+  });
+}
+
+/** A failed spawn leaves no log to read, so its error quotes the program. */
+function lastOutput({ dir, transcript }: RunnerContext): string {
+  transcript.flush();
+  const entries = readTranscript(dir, { limit: 5 });
+  const output = entries.slice(entries.findLastIndex(({ kind }) => kind !== "output") + 1);
+  const lines = output.flatMap(({ text }) => text.split("\n")).filter((line) => !/^\s+at /.test(line));
+  return lines.length === 0 ? "" : `: ${lines.join(" ").replace(/\s+/g, " ").slice(-QUOTED_OUTPUT_LENGTH)}`;
+}

@@ -1,0 +1,107 @@
+/** The files in an agent's directory, and the location of the runner's programs. */
+import { createHash } from "node:crypto";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, extname, join, resolve } from "node:path";
+import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { OsUser, RunnerStatus } from "./control/protocol.ts";
+
+export const AgentFile = {
+  Runner: "runner.json",
+  Status: "runner-status.json",
+  /** The runner's own standard error, which is empty unless it crashed. */
+  Crash: "runner.log",
+  Access: "access.json",
+  Turns: "turns.json",
+  Results: "results",
+  Transcript: "transcript.jsonl",
+  OlderTranscript: "transcript.1.jsonl",
+} as const;
+
+/** A socket's path is limited to 104 bytes on macOS and 108 on Linux. */
+const MAX_SOCKET_DIRECTORY_BYTES = 88;
+
+function socketDirectory(dir: string): string {
+  const path = resolve(dir, "sockets");
+  if (Buffer.byteLength(path) <= MAX_SOCKET_DIRECTORY_BYTES) return path;
+  return `/tmp/cotal-${createHash("sha256").update(path).digest("hex").slice(0, 32)}`;
+}
+
+export const socketPath = (dir: string, name: "control" | "mcp"): string => join(socketDirectory(dir), `${name}.sock`);
+
+export function removeSockets(dir: string): void {
+  const path = socketDirectory(dir);
+  if (lstatSync(path, { throwIfNoEntry: false })?.uid === process.getuid?.()) rmSync(path, { recursive: true });
+}
+
+/** An agent with its own user may enter the directories, but can open only the files that are given to it. */
+export function prepareDirectories(dir: string, user: OsUser | undefined): void {
+  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  // Not recursive, so that it fails if another user has taken the name in /tmp.
+  mkdirSync(socketDirectory(dir), { mode: 0o700 });
+  if (user !== undefined) for (const path of [dir, socketDirectory(dir)]) chmodSync(path, 0o711);
+}
+
+/** Restricts a file to this process's user, and grants `groupMode` to the agent's group if it has one. */
+export function restrict(path: string, user: OsUser | undefined, groupMode: number): void {
+  if (user !== undefined) chownSync(path, -1, user.gid);
+  chmodSync(path, 0o600 | (user === undefined ? 0 : groupMode));
+}
+
+/** Replaces a private file atomically, and returns its path. `reader` may read it too. */
+export function replaceFile(path: string, text: string, reader?: OsUser): string {
+  const temporary = `${path}.tmp`;
+  writeFileSync(temporary, text, { mode: 0o600 });
+  if (reader !== undefined) restrict(temporary, reader, 0o040);
+  renameSync(temporary, path);
+  return path;
+}
+
+export function readOptional(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";
+    throw error;
+  }
+}
+
+/** Parses JSON that a runner or manager wrote. Returns undefined if it is empty or was cut short by a crash. */
+export function parseOwn<T>(text: string): T | undefined {
+  try {
+    return JSON.parse(text) as T;
+  } catch {
+    return undefined;
+  }
+}
+
+export const readJson = <T>(dir: string, name: string): T | undefined => parseOwn<T>(readOptional(join(dir, name)));
+
+/** Returns the status that the agent's latest runner last saved. */
+export function readStatus(dir: string): RunnerStatus {
+  return readJson<RunnerStatus>(dir, AgentFile.Status) ?? { state: "stopped", turns: 0, permissions: [] };
+}
+
+export function writeAccess(dir: string, access: AgentAccess, user?: OsUser): void {
+  replaceFile(join(dir, AgentFile.Access), JSON.stringify(access), user);
+}
+
+/** Searches upwards, because the bundler may place this module at any depth below the root. */
+export function runnerProgram(name: "main" | "bridge/main" | "scripted/main", build?: string): string {
+  if (build !== undefined) return join(build, `services/manager/runner/${name}.js`);
+  const file = `services/manager/runner/${name}${extname(import.meta.filename)}`;
+  for (let root = import.meta.dirname; root !== dirname(root); root = dirname(root)) {
+    if (existsSync(join(root, file))) return join(root, file);
+  }
+  throw notExecuted(ErrorCode.Internal, `the program ${file} is missing`, "reinstall Cotal");
+}

@@ -1,0 +1,87 @@
+/**
+ * The runner: a detached process that runs one agent program and exits with it. Its argument is the agent's directory,
+ * and its launch arrives on standard input, which keeps API keys off the disk.
+ */
+import { text } from "node:stream/consumers";
+import { deferred } from "../../../shared/async/deferred.ts";
+import { withTimeout } from "../../../shared/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Controls, RunnerContext, StopReason } from "./context.ts";
+import { dispatch } from "./control/dispatch.ts";
+import { DEFAULT_TIMINGS, type Failure, type RunnerInput } from "./control/protocol.ts";
+import { serveControl, toFailure } from "./control/socket.ts";
+import { startChild } from "./drivers/child.ts";
+import { parseOwn, socketPath } from "./files.ts";
+import { PRESETS } from "./presets.ts";
+import { openStatus } from "./status.ts";
+import { openTranscript } from "./transcript.ts";
+
+const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
+const MIN_SECRET_LENGTH = 8;
+
+async function run(dir: string, input: RunnerInput): Promise<void> {
+  const secrets = Object.entries(input.command.env)
+    .filter(([name, value]) => SECRET_NAME.test(name) && value.length >= MIN_SECRET_LENGTH)
+    .map(([, value]) => value);
+  const stopping = new AbortController();
+  const stopped = deferred<{ how: StopReason; failure: Failure | undefined }>();
+  const releasers: Parameters<RunnerContext["onStop"]>[0][] = [];
+  const stop = (how: StopReason, failure?: Failure): void => {
+    stopped.resolve({ how, failure });
+    stopping.abort();
+  };
+  const context: RunnerContext = {
+    ...input,
+    dir,
+    preset: PRESETS[input.command.preset],
+    timings: { ...DEFAULT_TIMINGS, ...input.launch.timings },
+    status: openStatus(dir),
+    transcript: openTranscript(dir, secrets),
+    stopping: stopping.signal,
+    fail: (thrown) => stop("failure", toFailure(thrown)),
+    onStop: (release) => releasers.push(release),
+  };
+  for (const signal of ["SIGTERM", "SIGINT"]) process.on(signal, () => stop("stop"));
+  process.on("uncaughtException", (error) => {
+    context.fail(error);
+    console.error(error);
+  });
+
+  const controls = deferred<Controls>();
+  await serveControl(socketPath(dir, "control"), dispatch(context, controls.promise, stop));
+  const { startMs } = context.timings;
+  withTimeout(startAgent(context), startMs, () =>
+    notExecuted(
+      ErrorCode.DeadlineExceeded,
+      `${input.launch.access.name} was not ready after ${startMs / 1000} s`,
+      "check that its program speaks ACP, and run cotal doctor",
+    ),
+  ).then(controls.resolve, context.fail);
+
+  const { how, failure } = await stopped.promise;
+  await Promise.allSettled(releasers.map((release) => release(how)));
+  context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
+  context.transcript.flush();
+  context.status.save({ state: "stopped", program: undefined, permissions: [], failure });
+}
+
+/** Imports on demand, so that the agent program starts while the SDK loads, and an SDK program's runner stays small. */
+async function startAgent(context: RunnerContext): Promise<Controls> {
+  const child = context.preset.driver === "terminal" ? undefined : await startChild(context);
+  if (context.preset.driver === "program") {
+    context.status.set({ state: "idle" });
+    return {};
+  }
+  const { driveAgent } = await import("./agent.ts");
+  return driveAgent(context, child);
+}
+
+async function main(): Promise<void> {
+  // Without complete input, the manager died before it could record this process.
+  const input = parseOwn<RunnerInput>(await text(process.stdin));
+  if (input !== undefined) await run(process.argv[2] ?? "", input);
+}
+
+void main()
+  .catch((error: unknown) => console.error(error))
+  .finally(() => process.exit());

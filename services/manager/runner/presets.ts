@@ -1,0 +1,131 @@
+/** How each kind of agent is started. Presets never edit the user's own settings for an agent. */
+import { randomUUID } from "node:crypto";
+import type { Persona, PresetName } from "../../../shared/agents/persona.ts";
+import { parseOwn } from "./files.ts";
+
+export type Environment = Readonly<Record<string, string>>;
+
+export type PresetContext = {
+  readonly persona: Persona;
+  /** The persona's instructions, after ours. */
+  readonly instructions: string;
+  readonly env: Environment;
+  /** Writes a file that the agent can read, and returns its path. */
+  readonly write: (name: string, text: string) => string;
+};
+
+export type Preset = {
+  readonly driver: "acp" | "terminal" | "program";
+  /** The executable, unless the persona has a `command`. */
+  readonly program?: string;
+  /** The npm package that provides it. */
+  readonly package?: string;
+  /** The manager's environment variables that this agent needs. */
+  readonly variables?: RegExp;
+  readonly signIn?: string;
+  /** What to do if the agent does not connect to our tools. */
+  readonly toolsHint?: string;
+  /** What `configure` passes on. Otherwise the model is set through ACP, and instructions go in the first prompt. */
+  readonly passes?: readonly ("model" | "instructions")[];
+  readonly configure?: (context: PresetContext) => { readonly args?: readonly string[]; readonly env?: Environment };
+  /** Vendor-specific options for opening an ACP session. */
+  readonly sessionMeta?: Record<string, unknown>;
+};
+
+const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
+
+export const PRESETS: Readonly<Record<PresetName, Preset>> = {
+  gemini: {
+    driver: "acp",
+    program: "gemini",
+    package: "@google/gemini-cli",
+    variables: /^(?:GEMINI|GOOGLE)_/,
+    signIn: "set GEMINI_API_KEY before cotal up, or run gemini once to sign in",
+    toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
+    passes: ["model"],
+    configure: ({ persona, env, write }) => {
+      // Gemini starts a conversation with only a key, but reopens one only if a sign-in method is selected too.
+      const defaults = JSON.stringify({ security: { auth: { selectedType: "gemini-api-key" } } });
+      const path = (): string => env["GEMINI_CLI_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", defaults);
+      return {
+        args: ["--acp", ...modelFlag(persona)],
+        env: {
+          GEMINI_CLI_NO_RELAUNCH: "true",
+          ...("GEMINI_API_KEY" in env ? { GEMINI_CLI_SYSTEM_DEFAULTS_PATH: path() } : {}),
+        },
+      };
+    },
+  },
+  opencode: {
+    driver: "acp",
+    program: "opencode",
+    package: "opencode-ai",
+    variables: /^OPENCODE_|^(?:ANTHROPIC|OPENAI|OPENROUTER)_API_KEY$/,
+    signIn: "run opencode auth login, or list your provider's key in the persona's env",
+    passes: ["model", "instructions"],
+    configure: ({ persona, instructions, env, write }) => {
+      const own = parseOwn<{ model?: string; instructions?: string[] }>(env["OPENCODE_CONFIG_CONTENT"] ?? "");
+      const files = [...(own?.instructions ?? []), write("instructions.md", instructions)];
+      return {
+        args: ["acp"],
+        env: {
+          OPENCODE_CONFIG_CONTENT: JSON.stringify({ ...own, model: persona.model ?? own?.model, instructions: files }),
+          // By default OpenCode asks for nothing, so the persona's `permissions` would have no effect.
+          OPENCODE_PERMISSION: env["OPENCODE_PERMISSION"] ?? '{"edit":"ask","bash":"ask","webfetch":"ask"}',
+          // It also listens on a loopback port, which any local user could otherwise use.
+          OPENCODE_SERVER_PASSWORD: randomUUID(),
+        },
+      };
+    },
+  },
+  qwen: {
+    driver: "acp",
+    program: "qwen",
+    package: "@qwen-code/qwen-code",
+    variables: /^(?:QWEN|OPENAI|DASHSCOPE)_/,
+    signIn: "set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL before cotal up, or run qwen once to sign in",
+    passes: ["model"],
+    configure: ({ persona, env, write }) => ({
+      args: ["--acp", "--approval-mode=default", ...modelFlag(persona)],
+      env: {
+        QWEN_CODE_NO_RELAUNCH: "true",
+        // Otherwise the first turn starts before our tools have loaded, and they are hidden behind a search tool.
+        QWEN_CODE_LEGACY_MCP_BLOCKING: "1",
+        QWEN_CODE_SYSTEM_DEFAULTS_PATH:
+          env["QWEN_CODE_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", '{"tools":{"toolSearch":{"enabled":false}}}'),
+      },
+    }),
+  },
+  claude: {
+    driver: "acp",
+    program: "claude-agent-acp",
+    package: "@agentclientprotocol/claude-agent-acp",
+    variables: /^ANTHROPIC_|^CLAUDE_(?:CONFIG_DIR$|CODE_(?:OAUTH_TOKEN$|USE_))/,
+    signIn: "set ANTHROPIC_API_KEY before cotal up",
+    passes: ["model"],
+    configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
+    sessionMeta: { claudeCode: { options: { allowedTools: ["mcp__cotal"] } } },
+  },
+  codex: {
+    driver: "acp",
+    program: "codex-acp",
+    package: "@agentclientprotocol/codex-acp",
+    variables: /^(?:CODEX|OPENAI)_/,
+    signIn: "run codex login",
+  },
+  scripted: { driver: "acp", passes: ["model", "instructions"] },
+  acp: { driver: "acp" },
+  terminal: {
+    driver: "terminal",
+    passes: ["instructions"],
+    configure: ({ instructions, write }) => ({
+      env: { COTAL_INSTRUCTIONS_FILE: write("instructions.md", instructions) },
+    }),
+  },
+  program: {
+    driver: "program",
+    configure: ({ persona, write }) => ({
+      env: { COTAL_INSTRUCTIONS_FILE: write("instructions.md", persona.instructions) },
+    }),
+  },
+};

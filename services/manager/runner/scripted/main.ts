@@ -1,0 +1,56 @@
+/** The `scripted` preset: an ACP agent that follows a fixed script, so that Cotal can be tried without an API key. */
+import type { PromptResponse, RequestPermissionResponse, SessionUpdate } from "@agentclientprotocol/sdk";
+import { pause } from "../../../../shared/async/wait.ts";
+import { openPeer, toolCaller } from "./json-rpc.ts";
+import { type Abilities, type Line, respond } from "./script.ts";
+
+const sessionId = "scripted";
+const callTool = toolCaller(process.env["COTAL_MCP_SOCKET"] ?? "");
+let turn = new AbortController();
+let toolCalls = 0;
+
+const runner = openPeer(process.stdin, process.stdout, {
+  initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: true } }),
+  "session/new": () => ({ sessionId }),
+  "session/load": () => ({}),
+  "session/cancel": () => turn.abort(),
+  "session/prompt": takeTurn,
+});
+process.stdin.on("end", () => process.exit());
+
+const report = (update: SessionUpdate): void => runner.notify("session/update", { sessionId, update });
+
+const abilities: Abilities = {
+  name: process.env["COTAL_AGENT_NAME"] ?? "scripted",
+  sleep: (ms) => pause(ms, turn.signal),
+  callTool: async (title, rawInput) => {
+    const toolCallId = String((toolCalls += 1));
+    report({ sessionUpdate: "tool_call", toolCallId, title, rawInput });
+    const result = await callTool(title, rawInput).catch((error: Error) => ({ ok: false, text: error.message }));
+    report({ sessionUpdate: "tool_call_update", toolCallId, status: result.ok ? "completed" : "failed" });
+    return result;
+  },
+  askPermission: async (title) => {
+    const { outcome } = await runner.request<RequestPermissionResponse>("session/request_permission", {
+      sessionId,
+      toolCall: { toolCallId: String((toolCalls += 1)), kind: "execute", title },
+      options: [
+        { optionId: "allow", name: "Allow", kind: "allow_once" },
+        { optionId: "deny", name: "Deny", kind: "reject_once" },
+      ],
+    });
+    return outcome.outcome === "selected" && outcome.optionId === "allow";
+  },
+};
+
+/** A prompt ends with a heading and the JSON lines of the message that the turn is for. */
+async function takeTurn({ prompt }: { prompt: { text: string }[] }): Promise<PromptResponse> {
+  turn = new AbortController();
+  const lines = prompt.flatMap(({ text }) => text.split("\n"));
+  const [heading = "", line = "{}"] = lines.slice(lines.findLastIndex((text) => !text.startsWith("{")));
+  if (heading.startsWith("Channel posts")) return { stopReason: "end_turn" };
+  const text = await respond(abilities, JSON.parse(line) as Line, heading.startsWith("A reply"));
+  if (turn.signal.aborted) return { stopReason: "cancelled" };
+  report({ sessionUpdate: "agent_message_chunk", content: { type: "text", text: `[scripted] ${text}` } });
+  return { stopReason: "end_turn" };
+}

@@ -1,0 +1,44 @@
+/** The runner's current status, which it streams to the manager and saves for the time after its exit. */
+import { join } from "node:path";
+import type { RunnerStatus } from "./control/protocol.ts";
+import { AgentFile, readStatus, replaceFile } from "./files.ts";
+
+export type StatusBoard = {
+  readonly get: () => RunnerStatus;
+  /** Listeners run on the next turn of the event loop, so that they do not delay a prompt. */
+  readonly set: (change: Partial<RunnerStatus>) => void;
+  /** Like `set`, but also writes the file. */
+  readonly save: (change: Partial<RunnerStatus>) => void;
+  /** Calls `listener` now and after each change. */
+  readonly watch: (listener: (status: RunnerStatus) => void, signal: AbortSignal) => void;
+};
+
+export function openStatus(dir: string): StatusBoard {
+  const listeners = new Set<(status: RunnerStatus) => void>();
+  let status = readStatus(dir);
+  let scheduled: NodeJS.Immediate | undefined;
+  let announced = "";
+  const announce = (): void => {
+    scheduled = undefined;
+    const text = JSON.stringify(status);
+    if (text !== announced) for (const listener of listeners) listener(status);
+    announced = text;
+  };
+  const set: StatusBoard["set"] = (change) => {
+    status = { ...status, ...change };
+    scheduled ??= setImmediate(announce);
+  };
+  return {
+    get: () => status,
+    set,
+    save: (change) => {
+      set(change);
+      replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
+    },
+    watch: (listener, signal) => {
+      listeners.add(listener);
+      signal.addEventListener("abort", () => listeners.delete(listener), { once: true });
+      listener(status);
+    },
+  };
+}

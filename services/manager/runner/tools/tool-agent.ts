@@ -1,0 +1,120 @@
+/** Adapts the common MCP tools to a managed agent: reads obey `acceptFrom`, and sends are linked to the current turn. */
+import { once } from "node:events";
+import { waitAtMost } from "../../../../shared/async/wait.ts";
+import { type MessageOptions, extractMentions } from "../../../../shared/client/publish/compose.ts";
+import { resolveRecipient } from "../../../../shared/client/publish/recipient.ts";
+import type { Sent, Session } from "../../../../shared/client/session/types.ts";
+import { MAX_RESULT_BYTES } from "../../../../shared/mcp/format.ts";
+import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
+import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
+import { concreteChannel } from "../../../../shared/protocol/base/channels.ts";
+import { dotForm } from "../../../../shared/protocol/base/principals.ts";
+import { fitting, isPost } from "../turns/queue.ts";
+import { type Input, type Request, pushBounded } from "../turns/store.ts";
+import type { Turn, TurnContext } from "../turns/turn.ts";
+
+export type ToolHost = TurnContext & { readonly turn: () => Turn | undefined };
+
+const MAX_DELEGATIONS = 128;
+
+export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent {
+  return {
+    session: { ...host.session, ...filteredReads(host), ...linkedSends(host) },
+    inbox: turnInbox(host),
+    permissions,
+    resolveRecipient: async (who) => dotForm(await resolveRecipient(host.session, who)),
+  };
+}
+
+function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" | "roster"> {
+  const isVisible = (id: string): boolean => id === session.me.id || accepts(id);
+  return {
+    history: async (...args) => (await session.history(...args)).filter(({ from }) => isVisible(from.id)),
+    // Peers write their own name, role and activity.
+    roster: async () => (await session.roster()).filter(({ id }) => isVisible(id)),
+  };
+}
+
+/** A message to the requester is the answer. Any other is sent on the requester's behalf, who gets the outcome. */
+function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
+  const { session, store } = host;
+  const link = async (
+    isAnswer: (request: Request) => boolean,
+    send: (defaults: MessageOptions) => Promise<Sent>,
+    to?: string,
+  ): Promise<Sent> => {
+    const turn = host.turn();
+    if (turn?.request === undefined) return send({});
+    const { request } = turn;
+    if (isAnswer(request)) {
+      const answer = await send({ replyTo: request.id });
+      turn.answered = true;
+      return answer;
+    }
+    const sent = await send({});
+    pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
+    store.save();
+    return sent;
+  };
+  return {
+    dm: (to, content, options) =>
+      link(
+        ({ from }) => from === to,
+        (defaults) => session.dm(to, content, { ...defaults, ...options }),
+        to,
+      ),
+    ask: (role, content, options) =>
+      link(
+        () => false,
+        () => session.ask(role, content, options),
+      ),
+    send: (channel, content, options) => {
+      const mentions = options?.mentions ?? (typeof content === "string" ? extractMentions(content) : []);
+      return link(
+        (request) =>
+          request.channel === concreteChannel(channel) &&
+          (options?.replyTo === request.id ||
+            mentions.every((name) => name.toLowerCase() === request.name.toLowerCase())),
+        (defaults) => session.send(channel, content, { ...defaults, ...options }),
+      );
+    },
+  };
+}
+
+/** Lets a turn wait for replies and posts, which are acknowledged with it. Other requests wait for their own turn. */
+function turnInbox(host: ToolHost): BatchInbox {
+  const { queue } = host;
+  const readable = (turn: Turn | undefined): Input[] =>
+    queue.all().filter((input) => {
+      const isOwnReply =
+        input.kind === "reply" && (input.request === undefined || input.request.id === turn?.request?.id);
+      return (isPost(input) || isOwnReply) && turn?.inputs.includes(input) !== true;
+    });
+  return {
+    read: async (limit, waitMs, signal) => {
+      const turn = host.turn();
+      const deadline = performance.now() + waitMs;
+      while (readable(turn).length === 0 && !signal.aborted && performance.now() < deadline) {
+        const waited = new AbortController();
+        await waitAtMost(once(queue, "added", { signal: waited.signal }), deadline - performance.now());
+        waited.abort();
+      }
+      const available = host.turn() === turn ? readable(turn) : [];
+      const inputs = fitting(available.slice(0, limit), MAX_RESULT_BYTES);
+      return {
+        lines: inputs.flatMap(({ lines }) => lines),
+        more: available.length > inputs.length,
+        settle: (delivered) => {
+          if (turn === undefined) return delivered ? queue.finish(inputs) : undefined;
+          turn.inputs = delivered
+            ? [...turn.inputs, ...inputs]
+            : turn.inputs.filter((input) => !inputs.includes(input));
+          // What the model told the requester before it read this reply was not yet the answer.
+          if (inputs.some(({ request }) => request !== undefined)) turn.answered = false;
+        },
+      };
+    },
+    buffered: () => readable(host.turn()).length,
+    release: () => queue.release(queue.all()),
+  };
+}

@@ -1,0 +1,96 @@
+/** An agent's transcript: JSON lines in two files of about 1 MiB each, of which the older is overwritten. */
+import { appendFileSync, renameSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import { REDACTED, safeText } from "../../../shared/daemon/redact.ts";
+import type { TranscriptEntry } from "./control/protocol.ts";
+import { AgentFile, parseOwn, readOptional } from "./files.ts";
+
+export const MAX_FILE_BYTES = 1024 * 1024;
+const MAX_ENTRY_LENGTH = 8192;
+const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
+
+export type Transcript = {
+  /** The entry is written on the next turn of the event loop. */
+  readonly add: (kind: TranscriptEntry["kind"], text: string, tokens?: number) => void;
+  readonly flush: () => void;
+  /** Removes secrets and control characters from an agent's text, and limits its length. */
+  readonly clean: (text: string, maxLength?: number) => string;
+  readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
+};
+
+/** `secrets` are values that must not be recorded, such as the agent's API key. */
+export function openTranscript(dir: string, secrets: readonly string[]): Transcript {
+  const path = join(dir, AgentFile.Transcript);
+  const listeners = new Set<(entry: TranscriptEntry) => void>();
+  const pending: TranscriptEntry[] = [];
+  let seq = readTranscript(dir, { limit: 1 })[0]?.seq ?? 0;
+  let bytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+
+  const clean: Transcript["clean"] = (text, maxLength = MAX_ENTRY_LENGTH) => {
+    const plain = stripVTControlCharacters(text).replaceAll("\t", "  ").replace(CONTROL_CHARACTERS, "");
+    return safeText(secrets.reduce((rest, secret) => rest.replaceAll(secret, REDACTED), plain).trimEnd(), maxLength);
+  };
+  const write = (entry: TranscriptEntry): void => {
+    if (bytes >= MAX_FILE_BYTES) {
+      renameSync(path, join(dir, AgentFile.OlderTranscript));
+      bytes = 0;
+    }
+    // The leading line break separates the entry from one that a crash cut short.
+    const line = `\n${JSON.stringify(entry)}`;
+    appendFileSync(path, line, { mode: 0o600 });
+    bytes += Buffer.byteLength(line);
+    for (const listener of listeners) listener(entry);
+  };
+  const flush = (): void => {
+    for (const entry of pending.splice(0)) write({ ...entry, text: clean(entry.text) });
+  };
+  return {
+    add: (kind, text, tokens) => {
+      if (text.trim() === "") return;
+      if (pending.push({ seq: (seq += 1), at: Date.now(), kind, text, tokens }) === 1) setImmediate(flush);
+    },
+    flush,
+    clean,
+    watch: (listener, signal) => {
+      listeners.add(listener);
+      signal.addEventListener("abort", () => listeners.delete(listener), { once: true });
+    },
+  };
+}
+
+export type TranscriptRange = { readonly after?: number | undefined; readonly limit: number };
+
+/** Returns the first `limit` entries after the sequence number `after`, or without it the last `limit` entries. */
+export function readTranscript(dir: string, { after, limit }: TranscriptRange): TranscriptEntry[] {
+  const entries: TranscriptEntry[] = [];
+  for (const entry of newestFirst(dir)) {
+    if (after === undefined ? entries.length >= limit : entry.seq <= after) break;
+    // A file that is rotated between the two reads is read twice.
+    if (entry.seq < (entries.at(-1)?.seq ?? Infinity)) entries.push(entry);
+  }
+  return entries.toReversed().slice(0, limit);
+}
+
+function* newestFirst(dir: string): Generator<TranscriptEntry> {
+  for (const name of [AgentFile.Transcript, AgentFile.OlderTranscript]) {
+    for (const line of readOptional(join(dir, name)).split("\n").toReversed()) {
+      const entry = parseOwn<TranscriptEntry>(line);
+      if (entry !== undefined) yield entry;
+    }
+  }
+}
+
+/** Returns a function that records a stream's text in whole lines, so that a secret is not split across entries. */
+export function outputRecorder(transcript: Transcript): (chunk: string) => void {
+  let rest = "";
+  return (chunk) => {
+    rest += chunk;
+    for (;;) {
+      const end = rest.lastIndexOf("\n", MAX_ENTRY_LENGTH) + 1 || (rest.length > MAX_ENTRY_LENGTH ? rest.length : 0);
+      if (end === 0) return;
+      transcript.add("output", rest.slice(0, end));
+      rest = rest.slice(end);
+    }
+  };
+}

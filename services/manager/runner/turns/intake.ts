@@ -1,0 +1,89 @@
+/** Reads the agent's inbox into its queue, and applies `acceptFrom`, `muted` and `quiet`. */
+import { createHash, randomUUID } from "node:crypto";
+import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
+import type { Session } from "../../../../shared/client/session/types.ts";
+import { messageLines } from "../../../../shared/mcp/format.ts";
+import { covers } from "../../../../shared/protocol/base/channels.ts";
+import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { Heading, delegatedReplyHeading } from "./prompts.ts";
+import { isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.ts";
+import type { Input } from "./store.ts";
+import type { TurnContext } from "./turn.ts";
+
+/** Posts and mentions share the session's 192 unacknowledged copies, so posts must leave some for mentions. */
+const MAX_QUIET_POSTS = 30;
+const MAX_POSTS = 120;
+/** Live channels have no backpressure, so mentions need a limit too. */
+const MAX_QUEUED = 500;
+const OVERFLOW_DELAY_MS = 30_000;
+/** A refused role request is first offered again, because another holder of the role may accept its sender. */
+const ROLE_OFFERS = 4;
+
+export function keyOf({ kind, from, id, receivedSeq, ts }: InboxItem): string {
+  const identity = JSON.stringify([kind, from.id, id === "" ? [receivedSeq ?? randomUUID(), ts] : id]);
+  return createHash("sha256").update(identity).digest("base64url").slice(0, 22);
+}
+
+/** Passes each message to `receive` until the session ends or the returned function is called. */
+export function readInbox(
+  session: Session,
+  receive: (item: InboxItem) => void,
+  onError: (message: string) => void,
+): () => void {
+  const open = (): ReturnType<Session["inbox"]> => session.inbox({ autoAck: false, role: false });
+  let inbox = open();
+  const read = async (): Promise<void> => {
+    for (;;) {
+      const next = await inbox.next().catch((thrown: unknown) => onError(toCotalError(thrown).message));
+      // An error ends the iterator, but the inbox may recover.
+      if (next === undefined) inbox = open();
+      else if (next.done === true) return;
+      else receive(next.value);
+    }
+  };
+  void read();
+  return () => void inbox.return?.();
+}
+
+export function admit(context: TurnContext, item: InboxItem): void {
+  const { queue, launch } = context;
+  const isMuted = item.kind === "chat" && covers(launch.persona.muted ?? [], item.channel);
+  if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
+  if (!context.accepts(item.from.id)) return refuse(context, item);
+  const key = keyOf(item);
+  if (queue.mergeRedelivery(key, item)) return;
+  const lines = [...messageLines(item, context.session.me.principal.owner)];
+  const input: Input = { key, from: item.from.id, lines, ...classify(context, item) };
+  if (item.kind === "chat") {
+    const alike = queue.all().filter(({ kind }) => kind === input.kind);
+    if (input.kind === "quiet-post" && alike.length >= MAX_QUIET_POSTS) queue.finish(alike.slice(0, 1));
+    else if (alike.length >= (input.kind === "post" ? MAX_POSTS : MAX_QUEUED)) return item.nak(OVERFLOW_DELAY_MS);
+  }
+  queue.add(input, item);
+}
+
+function classify(
+  { session, store, launch }: TurnContext,
+  item: InboxItem,
+): Pick<Input, "kind" | "heading" | "request"> {
+  if (item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel)) {
+    return { kind: "quiet-post", heading: Heading.Posts };
+  }
+  const request = requestOf(item, session.me);
+  if (item.kind === "ask") return { kind: "role-request", heading: Heading.Request, request };
+  const delegated = matchDelegation(store.state.delegations, item);
+  if (delegated !== undefined)
+    return { kind: "reply", heading: delegatedReplyHeading(delegated.from), request: delegated };
+  if (request !== undefined) return { kind: "request", heading: Heading.Request, request };
+  return isAddressed(item, session.me.name)
+    ? { kind: "reply", heading: Heading.Reply }
+    : { kind: "post", heading: Heading.Posts };
+}
+
+function refuse({ session, transcript }: TurnContext, item: InboxItem): void {
+  if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
+  const request = requestOf(item, session.me);
+  if (request === undefined) return item.ack();
+  transcript.add("runner", `Refused a message from ${item.from.id}, who is not in acceptFrom`);
+  sendRefusal(session, request, "you are not in its acceptFrom list").then(item.ack, () => item.nak(OVERFLOW_DELAY_MS));
+}

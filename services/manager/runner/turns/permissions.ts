@@ -1,0 +1,67 @@
+/** Applies the persona's `permissions` to tool calls. Open requests appear in the status, for the manager to decide. */
+import { randomUUID } from "node:crypto";
+import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { RunnerContext } from "../context.ts";
+import type { Commands, PermissionRequest } from "../control/protocol.ts";
+
+const MAX_OPEN = 16;
+const MAX_TITLE_LENGTH = 2000;
+const MAX_DETAIL_LENGTH = 5000;
+
+export type Permissions = {
+  /** Resolves with undefined if the request is withdrawn. */
+  readonly request: (toolCall: ToolCallUpdate) => Promise<boolean | undefined>;
+  readonly decide: Commands["decide"];
+  readonly withdrawAll: () => void;
+};
+
+export function createPermissions({ launch, status, transcript, timings }: RunnerContext): Permissions {
+  const open = new Map<
+    string,
+    { request: PermissionRequest; settle: (allow: boolean | undefined, how: string) => void }
+  >();
+  const publish = (): void => {
+    const { state } = status.get();
+    if (state === "working" || state === "waiting") status.set({ state: open.size > 0 ? "waiting" : "working" });
+    status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
+  };
+  const ask = (title: string, detail: string): Promise<boolean | undefined> =>
+    new Promise((resolve) => {
+      const request = { id: randomUUID(), title, detail, expiresAt: Date.now() + timings.approvalMs };
+      const timer = setTimeout(() => settle(false, "Denied because nobody answered"), timings.approvalMs);
+      const settle = (allow: boolean | undefined, how: string): void => {
+        clearTimeout(timer);
+        open.delete(request.id);
+        transcript.add("permission", `${how}: ${title}`);
+        publish();
+        resolve(allow);
+      };
+      open.set(request.id, { request, settle });
+      transcript.add("permission", `Waiting for approval (see cotal approvals): ${title}`);
+      publish();
+    });
+  return {
+    request: async ({ title, kind, rawInput, content, locations }) => {
+      const policy = launch.persona.permissions;
+      const name = transcript.clean(title ?? "", MAX_TITLE_LENGTH) || "a tool call";
+      if (policy === "ask" && open.size < MAX_OPEN) {
+        return ask(
+          name,
+          transcript.clean(JSON.stringify({ kind, locations, input: rawInput ?? content }), MAX_DETAIL_LENGTH),
+        );
+      }
+      const how = {
+        allow: "Allowed by the persona",
+        deny: "Denied by the persona",
+        ask: "Denied: too many open requests",
+      };
+      transcript.add("permission", `${how[policy]}: ${name}`);
+      return policy === "allow";
+    },
+    decide: ({ id, allow, by }) =>
+      open.get(id)?.settle(allow, (allow ? "Approved" : "Denied") + (by === undefined ? "" : ` by ${by}`)),
+    withdrawAll: () => {
+      for (const { settle } of open.values()) settle(undefined, "Withdrawn");
+    },
+  };
+}

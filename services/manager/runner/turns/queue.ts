@@ -1,0 +1,110 @@
+/**
+ * The inputs that the agent has not finished, in arrival order, and the choice of those for its next turn.
+ *
+ * Invariants
+ * 1. An input stays queued during its turn. It is recorded as handled before it is acknowledged.
+ * 2. A turn carries at most one request, reply or workflow turn, so its final text has one recipient.
+ * 3. An input whose turn failed is retried alone, so that it cannot make others fail.
+ */
+import { EventEmitter } from "node:events";
+import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
+import { type Input, type Store, pushBounded } from "./store.ts";
+
+export type Receipt = Pick<InboxItem, "ack" | "nak">;
+
+const MAX_HANDLED = 512;
+const MAX_POSTS_PER_TURN = 50;
+const MAX_POSTS_LENGTH = 32 * 1024;
+const MAX_SAVED_LENGTH = 256 * 1024;
+
+export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === "quiet-post";
+
+/** Returns the leading inputs whose text fits in `maxLength`, but at least one. */
+export function fitting(inputs: readonly Input[], maxLength: number): Input[] {
+  let length = 0;
+  return inputs.filter(({ lines }, index) => {
+    for (const line of lines) length += line.length;
+    return index === 0 || length <= maxLength;
+  });
+}
+
+export class InputQueue extends EventEmitter<{ added: [] }> {
+  readonly #store: Store;
+  readonly #entries = new Map<string, { input: Input; receipt: Receipt | undefined; at: number }>();
+
+  constructor(store: Store) {
+    super();
+    this.#store = store;
+  }
+
+  all(): Input[] {
+    return Array.from(this.#entries.values(), ({ input }) => input);
+  }
+
+  /** Returns true if the message is a redelivery of one that is queued or handled, and takes care of its receipt. */
+  mergeRedelivery(key: string, receipt: Receipt): boolean {
+    const entry = this.#entries.get(key);
+    if (entry !== undefined) entry.receipt = receipt;
+    else if (this.#store.state.handled.includes(key)) receipt.ack();
+    else return false;
+    return true;
+  }
+
+  /** Replaces an input with the same key, in its place. */
+  add(input: Input, receipt?: Receipt): void {
+    this.#entries.set(input.key, { input, receipt, at: Date.now() });
+    if (!isPost(input)) this.#recordUnread();
+    this.emit("added");
+  }
+
+  finish(inputs: readonly Input[]): void {
+    const receipts = inputs.map(({ key }) => this.#entries.get(key)?.receipt);
+    for (const input of inputs) {
+      this.#entries.delete(input.key);
+      this.setFailures(input, undefined);
+      if (input.kind !== "workflow" && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
+    }
+    this.#recordUnread();
+    if (!inputs.every(isPost)) this.#store.save();
+    for (const receipt of receipts) receipt?.ack();
+  }
+
+  /** Returns inputs to the broker. */
+  release(inputs: readonly Input[]): void {
+    for (const { key } of inputs) {
+      this.#entries.get(key)?.receipt?.nak(0);
+      this.#entries.delete(key);
+    }
+  }
+
+  /** Undefined if the input was never part of a failed turn. */
+  failures(input: Input): number | undefined {
+    return this.#store.state.failures.find(([key]) => key === input.key)?.[1];
+  }
+
+  setFailures(input: Input, count: number | undefined): void {
+    const { state } = this.#store;
+    state.failures = state.failures.filter(([key]) => key !== input.key);
+    if (count !== undefined) pushBounded(state.failures, [input.key, count], MAX_HANDLED);
+    this.#store.saveSoon();
+  }
+
+  /** Returns the next turn's inputs, with posts last, and when that turn is due. */
+  next(batchMs: number): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
+    const all = this.all();
+    const failed = all.find((input) => this.failures(input) !== undefined);
+    if (failed !== undefined) return { inputs: [failed], dueAt: 0 };
+    const posts = fitting(all.filter(isPost).slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
+    const addressed = all.find((input) => !isPost(input));
+    if (addressed !== undefined) return { inputs: [addressed, ...posts], dueAt: 0 };
+    const oldest = [...this.#entries.values()].find(({ input }) => input.kind === "post");
+    return oldest === undefined ? undefined : { inputs: posts, dueAt: oldest.at + batchMs };
+  }
+
+  /** Role requests are left out because another holder may get them, and the manager repeats workflow turns. */
+  #recordUnread(): void {
+    const own = this.all().filter(({ kind }) => kind === "request" || kind === "reply");
+    this.#store.state.unread = fitting(own, MAX_SAVED_LENGTH);
+    this.#store.saveSoon();
+  }
+}

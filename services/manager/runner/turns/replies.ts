@@ -1,0 +1,69 @@
+/** Automatic replies, and the rule that keeps them from looping: an agent's reply never gets one. */
+import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
+import type { Session } from "../../../../shared/client/session/types.ts";
+import { ErrorCode, toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { MAX_NAME_LENGTH } from "../../../../shared/protocol/base/grammar.ts";
+import { AUTOMATIC_PART, type Part, text } from "../../../../shared/protocol/chat/parts.ts";
+import type { Delegation, Request } from "./store.ts";
+
+/** How long a direct message without `replyTo` is taken as the answer to an open question. */
+const UNMARKED_REPLY_MS = 10 * 60_000;
+/** At six bytes per escaped character, this still fits in one message. */
+const MAX_REPLY_LENGTH = 40_000;
+const MAX_ID_LENGTH = 256;
+
+/** People send as the actor `cli`, and expect an answer to their replies too. */
+const isPerson = ({ from }: InboxItem): boolean => from.id.endsWith(".cli");
+
+export function isAddressed(item: InboxItem, name: string): boolean {
+  return item.kind !== "chat" || item.mentions.includes(name.toLowerCase());
+}
+
+/** Returns the message as a request, or undefined if its sender expects no answer. */
+export function requestOf(item: InboxItem, me: Session["me"]): Request | undefined {
+  const isNotice = item.kind === "dm" && item.notice !== undefined;
+  const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item);
+  const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
+  if (isNotice || isReply || isAutomatic || item.from.id === me.id || !isAddressed(item, me.name)) return undefined;
+  return {
+    id: item.id.slice(0, MAX_ID_LENGTH),
+    from: item.from.id,
+    name: item.from.name.slice(0, MAX_NAME_LENGTH),
+    channel: item.kind === "chat" ? item.channel : undefined,
+  };
+}
+
+/** If the message answers something that the agent asked on someone's behalf, returns that person's request. */
+export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Request | undefined {
+  const isUnmarked = item.kind === "dm" && item.replyTo === undefined && !isPerson(item);
+  const match = delegations.find(({ id, to, at }) =>
+    isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
+  );
+  if (match !== undefined) match.to = undefined;
+  return match?.request;
+}
+
+/** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
+export async function sendAutomatic(session: Session, request: Request, body: string): Promise<void> {
+  const shortened = body.length > MAX_REPLY_LENGTH ? `${body.slice(0, MAX_REPLY_LENGTH)}\n[truncated]` : body;
+  const parts: Part[] = [text(shortened.toWellFormed()), { kind: AUTOMATIC_PART }];
+  const options = { replyTo: request.id };
+  if (request.channel !== undefined) {
+    try {
+      return void (await session.send(request.channel, parts, { ...options, mentions: [request.name] }));
+    } catch (thrown) {
+      const { code } = toCotalError(thrown);
+      if (code !== ErrorCode.PermissionDenied && code !== ErrorCode.BadRequest) throw thrown;
+    }
+  }
+  await session.dm(request.from, parts, options);
+}
+
+/** Tells a sender privately why a request was not handled. */
+export function sendRefusal(session: Session, request: Request, why: string): Promise<void> {
+  return sendAutomatic(
+    session,
+    { ...request, channel: undefined },
+    `${session.me.name} did not handle your message: ${why}`,
+  );
+}

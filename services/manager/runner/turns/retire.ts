@@ -1,0 +1,55 @@
+/** Tells the senders of unread requests that a retired agent will not answer. */
+import { join } from "node:path";
+import { pause } from "../../../../shared/async/wait.ts";
+import { managedAgent } from "../../../../shared/client/auth/managed-agent.ts";
+import { connect } from "../../../../shared/client/session/session.ts";
+import type { Session } from "../../../../shared/client/session/types.ts";
+import { AgentFile } from "../files.ts";
+import { keyOf, readInbox } from "./intake.ts";
+import { requestOf, sendRefusal } from "./replies.ts";
+import { type Request, type Store, openStore } from "./store.ts";
+
+/** The inbox counts as empty after this long without a message. */
+const SILENCE_MS = 400;
+const MAX_READ_MS = 3000;
+const CONNECT_MS = 5000;
+
+/** Best effort: retirement goes ahead even if a sender cannot be told. Role requests stay for other holders. */
+export async function refuseUnread(session: Session, { state, save }: Store): Promise<void> {
+  const told = new Set(state.handled);
+  const sends: Promise<void>[] = [];
+  const tell = (key: string, request: Request | undefined): void => {
+    if (request !== undefined && !told.has(key))
+      sends.push(sendRefusal(session, request, "it was retired").catch(ignore));
+    told.add(key);
+  };
+  for (const { key, request } of state.unread.splice(0)) tell(key, request);
+  let isSilent = false;
+  const stopReading = readInbox(
+    session,
+    (item) => {
+      if (item.kind === "ask") return item.nak(0);
+      isSilent = false;
+      tell(keyOf(item), requestOf(item, session.me));
+      item.ack();
+    },
+    ignore,
+  );
+  for (let waited = 0; !isSilent && waited < MAX_READ_MS; waited += SILENCE_MS) {
+    isSilent = true;
+    await pause(SILENCE_MS, undefined);
+  }
+  stopReading();
+  await Promise.all(sends);
+  state.handled = [...told];
+  save();
+}
+
+const ignore = (): void => undefined;
+
+/** Does the same for an agent that has no session of its runner. Call it before the agent's credential is revoked. */
+export async function notifyRetired(dir: string): Promise<void> {
+  const options = managedAgent(join(dir, AgentFile.Access));
+  const session = await connect({ ...options, presence: false, signal: AbortSignal.timeout(CONNECT_MS) });
+  await refuseUnread(session, openStore(dir)).finally(session.close);
+}

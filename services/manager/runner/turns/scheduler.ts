@@ -1,0 +1,130 @@
+/**
+ * Decides when the agent takes a turn, and reports its state.
+ *
+ * Invariants
+ * 1. One turn runs at a time.
+ * 2. Role requests are fetched only while the agent is idle. A paused agent returns the one it holds.
+ */
+import { backoffDelay } from "../../../../shared/async/backoff.ts";
+import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import type { ConditionCode, Driver } from "../drivers/driver.ts";
+import { reachedLimit } from "./limits.ts";
+import { Turn, type TurnContext } from "./turn.ts";
+
+/** Why no turn may start, and until when. */
+type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
+
+const MAX_RETRY_MS = 5 * 60_000;
+
+export class Scheduler {
+  readonly #context: TurnContext;
+  readonly #driver: Driver;
+  #turn: Turn | undefined;
+  #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #fetchesRole = false;
+  #roleChange: Promise<void> = Promise.resolve();
+
+  constructor(context: TurnContext, driver: Driver) {
+    this.#context = context;
+    this.#driver = driver;
+    context.queue.on("added", () => this.#advance());
+    this.#advance();
+  }
+
+  get turn(): Turn | undefined {
+    return this.#turn;
+  }
+
+  /** False if a role request that still arrives must go back to the broker. */
+  get fetchesRole(): boolean {
+    return this.#fetchesRole;
+  }
+
+  /** What is holding the agent up, for its presence. */
+  get condition(): ConditionCode | undefined {
+    return this.#turn === undefined ? this.#delay()?.code : undefined;
+  }
+
+  pause(reason: string): void {
+    this.#context.store.state.paused = reason;
+    this.#context.store.save();
+    this.#advance();
+  }
+
+  /** Also retries a failed turn at once, and starts the count again if a limit was reached. */
+  resume(): void {
+    const { store, launch } = this.#context;
+    if (reachedLimit(launch.persona, store.state, Date.now())) Object.assign(store.state, { turns: [], tokens: [] });
+    store.state.paused = undefined;
+    store.save();
+    this.#retry = undefined;
+    this.#advance();
+  }
+
+  /** Cancels the running turn, or the one that waits to be retried. */
+  interrupt(): void {
+    if (this.#turn !== undefined) return this.#turn.cancel("interrupted");
+    const turn = this.#retry?.turn;
+    if (turn === undefined || !this.#context.queue.all().some(({ key }) => key === turn.key)) return;
+    this.#start(turn, () => turn.setAside("cancelled", "its turn was interrupted"));
+  }
+
+  #delay(): Delay | undefined {
+    const { store, launch } = this.#context;
+    if (store.state.paused !== undefined) return { reason: store.state.paused, until: Infinity };
+    const limit = reachedLimit(launch.persona, store.state, Date.now());
+    if (limit !== undefined) return { ...limit, code: "budget" };
+    return this.#retry !== undefined && this.#retry.until > Date.now() ? this.#retry : undefined;
+  }
+
+  #advance(): void {
+    const { queue, status, timings, stopping } = this.#context;
+    if (this.#turn !== undefined || stopping.aborted) return;
+    clearTimeout(this.#timer);
+    const delay = this.#delay();
+    const next = queue.next(timings.batchMs);
+    if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
+      const turn = new Turn(this.#context, this.#driver, next.inputs);
+      return this.#start(turn, () => turn.run());
+    }
+    const wakeAt = delay?.until ?? next?.dueAt ?? Infinity;
+    if (wakeAt !== Infinity) this.#timer = setTimeout(() => this.#advance(), Math.max(0, wakeAt - Date.now()));
+    const isPaused = delay !== undefined && delay.code !== "retrying";
+    if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
+    status.set({ state: isPaused ? "paused" : delay === undefined ? "idle" : "working", reason: delay?.reason });
+    this.#updateRole(delay === undefined);
+  }
+
+  #start(turn: Turn, run: Turn["run"]): void {
+    const { status, timings, fail } = this.#context;
+    this.#turn = turn;
+    run().then((error) => {
+      const count = (this.#retry?.count ?? 0) + 1;
+      this.#turn = undefined;
+      this.#retry = error && {
+        turn,
+        count,
+        code: error.outage ?? "retrying",
+        reason: `${error.outage === undefined ? "retrying" : `provider error (${error.outage})`}: ${error.message}`,
+        until: Date.now() + backoffDelay({ baseMs: timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 }, count - 1),
+      };
+      this.#advance();
+    }, fail);
+    status.set({ state: "working", reason: undefined });
+    this.#updateRole(false);
+  }
+
+  #updateRole(isIdle: boolean): void {
+    const { session, queue, transcript } = this.#context;
+    // A session that holds a role request fetches no other, and pausing would return that one.
+    const wanted = isIdle || queue.all().some(({ kind }) => kind === "role-request");
+    if (session.me.role === undefined || wanted === this.#fetchesRole) return;
+    this.#fetchesRole = wanted;
+    this.#roleChange = this.#roleChange
+      .then(() => (this.#fetchesRole ? session.listen() : session.pauseRole()))
+      .catch((thrown: unknown) =>
+        transcript.add("runner", `Cannot fetch role requests: ${toCotalError(thrown).message}`),
+      );
+  }
+}

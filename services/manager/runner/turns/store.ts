@@ -1,0 +1,89 @@
+/** What a runner leaves for its successor. Every list is bounded. */
+import { join } from "node:path";
+import { AgentFile, readJson, replaceFile } from "../files.ts";
+
+/** A message whose sender expects an answer. `channel` is set for a mention. */
+export type Request = {
+  readonly id: string;
+  readonly from: string;
+  readonly name: string;
+  readonly channel?: string | undefined;
+};
+
+/** A message that the agent sent while it worked on `request`. `to` is set for a direct message without a reply yet. */
+export type Delegation = {
+  readonly id: string;
+  to: string | undefined;
+  readonly at: number;
+  readonly request: Request;
+};
+
+/** Something for the model to read. */
+export type Input = {
+  readonly key: string;
+  readonly kind: "request" | "role-request" | "reply" | "post" | "quiet-post" | "workflow";
+  readonly from: string;
+  readonly heading: string;
+  readonly lines: readonly string[];
+  /** What the turn's final text answers. */
+  readonly request?: Request | undefined;
+};
+
+/** Amounts by the epoch millisecond at which they stop counting, oldest first. */
+export type Usage = [expiresAt: number, amount: number][];
+
+export type StoredState = {
+  conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
+  /** A digest of the conversation's id and the instructions that it was given. */
+  instructed?: string;
+  /** The reason, if someone paused the agent. */
+  paused?: string | undefined;
+  /** Channels that were joined (true) or left (false) since the spawn. */
+  channels: [channel: string, joined: boolean][];
+  /** Unacknowledged messages. The broker redelivers them only after its ack wait, which is too long to wait for. */
+  unread: Input[];
+  /** Keys of the latest finished inputs, to recognise those redeliveries. */
+  handled: string[];
+  /** For each input whose last turn did not end well, the number of such turns that carried nothing else. */
+  failures: [key: string, count: number][];
+  delegations: Delegation[];
+  /** The files of stored workflow results. */
+  results: string[];
+  turns: Usage;
+  tokens: Usage;
+};
+
+export type Store = {
+  readonly state: StoredState;
+  readonly save: () => void;
+  /** Saves after a short delay, so that the write does not hold up a prompt. */
+  readonly saveSoon: () => void;
+};
+
+const SAVE_DELAY_MS = 10;
+
+export function openStore(dir: string): Store {
+  const empty = {
+    channels: [],
+    unread: [],
+    handled: [],
+    failures: [],
+    delegations: [],
+    results: [],
+    turns: [],
+    tokens: [],
+  };
+  const state: StoredState = { ...empty, ...readJson<StoredState>(dir, AgentFile.Turns) };
+  let timer: NodeJS.Timeout | undefined;
+  const save = (): void => {
+    clearTimeout(timer);
+    timer = undefined;
+    replaceFile(join(dir, AgentFile.Turns), JSON.stringify(state));
+  };
+  return { state, save, saveSoon: () => void (timer ??= setTimeout(save, SAVE_DELAY_MS)) };
+}
+
+/** Appends to a list, and returns the oldest entries that no longer fit. */
+export function pushBounded<T>(list: T[], entry: T, limit: number): T[] {
+  return list.splice(0, Math.max(0, list.push(entry) - limit));
+}

@@ -1,0 +1,83 @@
+/** Workflow turns and asks. A result is stored before it is returned, so a repeated request does not repeat the turn. */
+import { createHash } from "node:crypto";
+import { mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { deferred } from "../../../../shared/async/deferred.ts";
+import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import type { TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
+import { AgentFile, readJson, replaceFile } from "../files.ts";
+import { objectIn, parseAnswer } from "./answers.ts";
+import { workflowHeading, workflowLine } from "./prompts.ts";
+import type { InputQueue } from "./queue.ts";
+import { type Store, pushBounded } from "./store.ts";
+
+const MAX_STORED_RESULTS = 256;
+export const MAX_NOTE_LENGTH = 8000;
+
+export type WorkflowTurns = {
+  readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
+  readonly get: (key: string) => WorkflowTurn | undefined;
+  /** Settles a turn in which the model called neither tool, unless it is an ask with attempts left. */
+  readonly settleWithText: (key: string, text: string) => void;
+  /** Does nothing unless `key` names an open workflow turn. */
+  readonly settle: (key: string, outcome: TurnOutcome) => void;
+};
+
+/** The key of a workflow turn's input, and the name of its result file. */
+export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
+
+export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue): WorkflowTurns {
+  const results = join(dir, AgentFile.Results);
+  const open = new Map<string, { turn: WorkflowTurn; attempts: number } & ReturnType<typeof deferred<TurnResult>>>();
+  const enqueue = (key: string, turn: WorkflowTurn, problem?: string): void =>
+    queue.add({
+      key,
+      kind: "workflow",
+      from: turn.from,
+      heading: workflowHeading(turn),
+      lines: [workflowLine(turn, problem)],
+    });
+  const settle: WorkflowTurns["settle"] = (key, outcome) => {
+    const waiting = open.get(key);
+    if (waiting === undefined) return;
+    const result = { ...outcome, at: Date.now() };
+    mkdirSync(results, { recursive: true, mode: 0o700 });
+    replaceFile(join(results, key), JSON.stringify(result));
+    for (const old of pushBounded(store.state.results, key, MAX_STORED_RESULTS))
+      rmSync(join(results, old), { force: true });
+    open.delete(key);
+    queue.finish(queue.all().filter((input) => input.key === key));
+    waiting.resolve(result);
+  };
+  return {
+    submit: async (turn) => {
+      const key = workflowKey(turn.id);
+      const known = open.get(key)?.promise ?? readJson<TurnResult>(results, key);
+      if (known !== undefined) return known;
+      const waiting = { turn, attempts: 0, ...deferred<TurnResult>() };
+      open.set(key, waiting);
+      enqueue(key, turn);
+      return waiting.promise;
+    },
+    get: (key) => open.get(key)?.turn,
+    settleWithText: (key, text) => {
+      const waiting = open.get(key);
+      if (waiting === undefined) return;
+      const outcome = outcomeOf(waiting.turn, text);
+      waiting.attempts += 1;
+      if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
+      else enqueue(key, waiting.turn, outcome.note);
+    },
+    settle,
+  };
+}
+
+function outcomeOf({ schema }: WorkflowTurn, text: string): TurnOutcome {
+  if (schema === undefined) return { status: "done", note: text.slice(0, MAX_NOTE_LENGTH).toWellFormed() };
+  if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
+  try {
+    return { status: "answered", value: parseAnswer(objectIn(text), schema) };
+  } catch (thrown) {
+    return { status: "unanswered", note: toCotalError(thrown).message };
+  }
+}
