@@ -1,0 +1,133 @@
+/** Compiles assignments and destructuring, in JavaScript's order: first the target, then the value, then the write. */
+import type * as ast from "acorn";
+import { getMember, setMember } from "../library/members.ts";
+import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { type Value, copyFields, created, elementsOf, fault, isNullish, toNumber } from "../runtime/values.ts";
+import { type Node, keyName, positionOf } from "../syntax/tree.ts";
+import { BINARY, NEEDS_RIGHT, operatorFrom } from "./operators.ts";
+import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, variable } from "./scope.ts";
+
+/** Evaluates a target, then `source`, and stores the value. */
+type Binder = (source: Closure, env: Env) => Eventual<undefined>;
+type Mode = "initialise" | "write";
+
+export function compileKey(node: ast.MemberExpression, scope: Scope): Closure {
+  if (node.computed) return scope.compiler.expression(node.property, scope);
+  const name = keyName(node);
+  return () => name;
+}
+
+function compileReference(node: Node, scope: Scope): Closure<Pick<Variable, "read" | "write">> {
+  if (node.type !== "MemberExpression") {
+    const reference = variable(node as ast.Identifier, scope);
+    return () => reference;
+  }
+  const at = positionOf(node);
+  return chainBoth(
+    scope.compiler.expression(node.object, scope),
+    compileKey(node, scope),
+    (self, key, { context }) => ({
+      read: () => getMember(self, key, context),
+      write: (value: Value): undefined => {
+        context.at = at;
+        setMember(self, key, value, context);
+      },
+    }),
+  );
+}
+
+export function compilePattern(node: Node, scope: Scope, mode: Mode): Binder {
+  scope.compiler.nodes += 1;
+  if (node.type === "AssignmentPattern") {
+    const bind = compilePattern(node.left, scope, mode);
+    const fallback = scope.compiler.expression(node.right, scope);
+    return (source, env) =>
+      bind(
+        chain(source, (value) => (value === undefined ? fallback(env) : value)),
+        env,
+      );
+  }
+  if (node.type === "MemberExpression") {
+    const reference = compileReference(node, scope);
+    return (source, env) => after(reference(env), ({ write }) => chain(source, write)(env));
+  }
+  const store = compileStore(node, scope, mode);
+  return (source, env) => after(source(env), (value) => store(value, env));
+}
+
+/** Compiles a variable or a destructuring pattern. */
+export function compileStore(node: Node, scope: Scope, mode: Mode): (value: Value, env: Env) => Eventual<undefined> {
+  if (node.type === "ArrayPattern") return compileElements(node.elements, scope, mode);
+  if (node.type === "ObjectPattern") return compileFields(node, scope, mode);
+  return variable(node as ast.Identifier, scope)[mode];
+}
+
+/** Compiles an array pattern or a parameter list. */
+export function compileElements(
+  elements: readonly (Node | null)[],
+  scope: Scope,
+  mode: Mode,
+): (value: Value, env: Env) => Eventual<undefined> {
+  scope.compiler.nodes += elements.length;
+  const binders = elements.map(
+    (node) => node && compilePattern(node.type === "RestElement" ? node.argument : node, scope, mode),
+  );
+  const restIndex = elements.findIndex((node) => node?.type === "RestElement");
+  return (value, env) => {
+    const items = elementsOf(value, env.context);
+    return iterate<never>(binders, (index) =>
+      binders[index]?.(() => (index === restIndex ? created(items.slice(index), env.context) : items[index]), env),
+    );
+  };
+}
+
+function compileFields(
+  { properties }: ast.ObjectPattern,
+  scope: Scope,
+  mode: Mode,
+): (value: Value, env: Env) => Eventual<undefined> {
+  const keys = properties.filter((node) => node.type === "Property").map((node) => keyName(node) ?? "");
+  const named = new Set(keys);
+  const binders = properties.map((node) =>
+    compilePattern(node.type === "Property" ? node.value : node.argument, scope, mode),
+  );
+  const read = (value: Value, index: number, { context }: Env): Value => {
+    if (index < keys.length) return getMember(value, keys[index], context);
+    const rest = created({}, context);
+    copyFields(rest, value, context, named);
+    return rest;
+  };
+  return (value, env) => {
+    if (isNullish(value)) throw fault("L4010", `cannot destructure ${value}`);
+    return iterate<never>(binders, (index) => binders[index]?.(() => read(value, index, env), env));
+  };
+}
+
+export function compileAssignment(node: ast.AssignmentExpression, scope: Scope): Closure {
+  const right = scope.compiler.expression(node.right, scope);
+  if (node.left.type === "ArrayPattern" || node.left.type === "ObjectPattern") {
+    const store = compileStore(node.left, scope, "write");
+    return chain(right, (value, env) => after(store(value, env), () => value));
+  }
+  const operator = node.operator.slice(0, -1);
+  const needsRight = NEEDS_RIGHT[operator];
+  const combine = operator === "" || needsRight ? undefined : operatorFrom(BINARY, operator);
+  return chain(compileReference(node.left, scope), ({ read, write }, env) => {
+    const current = operator === "" ? undefined : read(env);
+    if (needsRight && !needsRight(current)) return current;
+    return after(right(env), (operand) => {
+      const value = combine ? combine(current, operand, env.context) : operand;
+      write(value, env);
+      return value;
+    });
+  });
+}
+
+export function compileUpdate({ argument, operator, prefix }: ast.UpdateExpression, scope: Scope): Closure {
+  const change = operator === "++" ? 1 : -1;
+  return chain(compileReference(argument, scope), ({ read, write }, env) => {
+    const before = toNumber(read(env), env.context);
+    write(before + change, env);
+    return prefix ? before + change : before;
+  });
+}

@@ -1,0 +1,68 @@
+/** Compiles functions and the program's top level. */
+import type * as ast from "acorn";
+import { LIMITS } from "../limits.ts";
+import { type Eventual, after } from "../runtime/eventual.ts";
+import { Halt } from "../runtime/meter.ts";
+import { type Context, Fn, type Value } from "../runtime/values.ts";
+import type { FunctionNode } from "../syntax/tree.ts";
+import { compileElements } from "./assignments.ts";
+import { compileExpression } from "./expressions.ts";
+import {
+  type Closure,
+  type Compiler,
+  type Env,
+  type Scope,
+  capturedBytes,
+  chain,
+  childScope,
+  createEnv,
+  metered,
+} from "./scope.ts";
+import { compileBlock } from "./statements.ts";
+
+/** Deeper calls continue on an empty host stack, so the call depth limit does not depend on the stack's size. */
+const CALLS_PER_STACK = 16;
+
+export type Main = (cotal: Value, context: Context) => Eventual<unknown>;
+
+/** Compiles a tree that has passed validation. */
+export function compileMain(tree: ast.Program, source: string, builtins: ReadonlyMap<string, Value>): Main {
+  const compiler: Compiler = { source, builtins, expression: compileExpression, function: compileFunction, nodes: 0 };
+  const body = compileBlock(tree, { compiler, names: ["cotal"] });
+  return (cotal, context) => body({ slots: [cotal], parent: undefined, context });
+}
+
+function compileBody({ body }: FunctionNode, scope: Scope): Closure {
+  if (body.type !== "BlockStatement") return compileExpression(body, scope);
+  return chain(compileBlock(body, scope), (jump) => (typeof jump === "object" ? jump.returned : undefined));
+}
+
+function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value {
+  const scope = childScope(node, outer);
+  const invoke = metered(node, scope, () => {
+    const bind = compileElements(node.params, scope, "initialise");
+    const body = compileBody(node, scope);
+    return (env, args) => after(bind(args, env), () => body(env));
+  });
+  const bindsOwnName = node.type === "FunctionExpression" && Boolean(node.id);
+  const source = outer.compiler.source.slice(node.start, node.end);
+  const bytes = capturedBytes(outer);
+  return (parent) => {
+    parent.context.meter.allocate(bytes);
+    const self: Fn = new Fn((args, context) => {
+      const { at, calls } = context;
+      if (calls >= LIMITS.callDepth) throw new Halt("L4101", `more than ${LIMITS.callDepth} calls are nested`);
+      context.calls = calls + 1;
+      const env = createEnv(scope, parent, context);
+      if (bindsOwnName) env.slots[0] = self;
+      const result =
+        context.calls % CALLS_PER_STACK === 0 ? Promise.resolve().then(() => invoke(env, args)) : invoke(env, args);
+      return after(result, (value) => {
+        context.calls = calls;
+        context.at = at;
+        return value;
+      });
+    }, source);
+    return self;
+  };
+}

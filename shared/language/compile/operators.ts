@@ -1,0 +1,59 @@
+/** Operators. They behave as in JavaScript, except that only primitives are converted. */
+import { type Context, Fn, type Value, equals, isNullish, primitive, toNumber, toText } from "../runtime/values.ts";
+
+type Unary = (value: Value, context: Context) => Value;
+type Binary = (left: Value, right: Value, context: Context) => Value;
+
+/** JavaScript's own operator converts the primitives, so the casts only satisfy the type checker. */
+function onPrimitives(operation: (left: number, right: number) => Value): Binary {
+  return (left, right, context) => operation(primitive(left, context) as number, primitive(right, context) as number);
+}
+
+function add(left: Value, right: Value, context: Context): Value {
+  if (typeof left !== "string" && typeof right !== "string") return toNumber(left, context) + toNumber(right, context);
+  const text = toText(left, context) + toText(right, context);
+  context.meter.allocateString(text.length);
+  return text;
+}
+
+export const UNARY: Readonly<Record<string, Unary>> = {
+  "!": (value) => !value,
+  "-": (value, context) => -toNumber(value, context),
+  "+": toNumber,
+  "~": (value, context) => ~toNumber(value, context),
+  typeof: (value) => (value instanceof Fn ? "function" : typeof value),
+};
+
+export const BINARY: Readonly<Record<string, Binary>> = {
+  "===": equals,
+  "!==": (left, right, context) => !equals(left, right, context),
+  "+": add,
+  "<": onPrimitives((a, b) => a < b),
+  "<=": onPrimitives((a, b) => a <= b),
+  ">": onPrimitives((a, b) => a > b),
+  ">=": onPrimitives((a, b) => a >= b),
+  "-": onPrimitives((a, b) => a - b),
+  "*": onPrimitives((a, b) => a * b),
+  "/": onPrimitives((a, b) => a / b),
+  "%": onPrimitives((a, b) => a % b),
+  "**": onPrimitives((a, b) => a ** b),
+  "&": onPrimitives((a, b) => a & b),
+  "|": onPrimitives((a, b) => a | b),
+  "^": onPrimitives((a, b) => a ^ b),
+  "<<": onPrimitives((a, b) => a << b),
+  ">>": onPrimitives((a, b) => a >> b),
+  ">>>": onPrimitives((a, b) => a >>> b),
+};
+
+/** Whether a logical operator evaluates its right operand, given the left one. */
+export const NEEDS_RIGHT: Readonly<Record<string, (left: Value) => boolean>> = {
+  "&&": Boolean,
+  "||": (left) => !left,
+  "??": isNullish,
+};
+
+export function operatorFrom<T>(table: Readonly<Record<string, T>>, operator: string): T {
+  const found = table[operator];
+  if (found === undefined) throw new Error(`cannot compile the operator ${operator}`);
+  return found;
+}

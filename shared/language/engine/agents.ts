@@ -1,0 +1,79 @@
+/**
+ * The agents of a run, and the rules for their turns: one at a time per agent and per worktree, and handoffs only
+ * within the run and the worktree.
+ *
+ * A fork spawns new agents, but its recorded steps name the parent's. So the program keeps the parent's handles, and
+ * ids are translated on their way to the host.
+ */
+import { deferred } from "../../async/deferred.ts";
+import type { Json } from "../../protocol/base/canonical.ts";
+import { isObject } from "../../protocol/base/json.ts";
+import { mapFields } from "../runtime/data.ts";
+import type { AgentHandle, JournalEntry } from "../types.ts";
+import { type Completion, failure } from "./outcomes.ts";
+
+export class Agents {
+  readonly #handles = new Map<string, AgentHandle>();
+  readonly #respawnedIds = new Map<string, string>();
+  readonly #lastInQueue = new Map<string, Promise<void>>();
+  readonly #worktreeUsers = new Map<string, string>();
+
+  register({ kind, status, result, inherited }: JournalEntry): void {
+    if (kind !== "spawn" || status !== "ok" || !isObject(result)) return;
+    const handle = (inherited?.result ?? result) as AgentHandle;
+    this.#handles.set(handle.agent, handle);
+    if (inherited) this.#respawnedIds.set(handle.agent, (result as AgentHandle).agent);
+  }
+
+  /** Replaces the ids of a parent run's agents in a step's input. */
+  translate(value: Json): Json {
+    if (this.#respawnedIds.size === 0 || value === null) return value;
+    if (typeof value === "string") return this.#respawnedIds.get(value) ?? value;
+    if (Array.isArray(value)) return value.map((item) => this.translate(item));
+    return typeof value === "object" ? mapFields(value, (item) => this.translate(item)) : value;
+  }
+
+  /** Joins the queue for an agent's turns. The caller must `leave`, even if it stops waiting for `ready`. */
+  enqueue(agent: string): { readonly ready: Promise<void>; readonly leave: () => void } {
+    const ready = this.#lastInQueue.get(agent) ?? Promise.resolve();
+    const left = deferred<void>();
+    this.#lastInQueue.set(
+      agent,
+      ready.then(() => left.promise),
+    );
+    return { ready, leave: left.resolve };
+  }
+
+  /** Reserves the agent's worktree until `endTurn`, or returns why the turn cannot start. */
+  beginTurn(agent: string): Completion | undefined {
+    const handle = this.#handles.get(agent);
+    if (handle === undefined) return failure("L4016", `the agent ${agent} was not spawned by this run`);
+    if (handle.worktree === undefined) return undefined;
+    const user = this.#worktreeUsers.get(handle.worktree);
+    if (user !== undefined) return failure("L4008", `${user} is already working in the worktree ${handle.worktree}`);
+    this.#worktreeUsers.set(handle.worktree, agent);
+    return undefined;
+  }
+
+  endTurn(agent: string): void {
+    for (const [worktree, user] of this.#worktreeUsers) if (user === agent) this.#worktreeUsers.delete(worktree);
+  }
+
+  /** Replaces the `to` of a handoff, which is an agent's id or a persona that only one agent has, with its handle. */
+  resolveHandoff(from: string, result: Json): Completion {
+    if (!isObject(result) || result["status"] !== "handoff") return { status: "ok", result };
+    const name = result["to"] ?? null;
+    const handles = [...this.#handles.values()];
+    const [ofPersona, ...others] = handles.filter(({ persona }) => persona === name);
+    const to =
+      handles.find(({ agent }) => this.translate(agent) === name) ?? (others.length === 0 ? ofPersona : undefined);
+    if (to === undefined)
+      return failure(
+        "L4005",
+        `${from} handed off to ${JSON.stringify(name)}, which does not identify an agent of this run`,
+      );
+    if (to.worktree !== this.#handles.get(from)?.worktree)
+      return failure("L4004", `${from} handed off to ${to.agent}, which is in another worktree`);
+    return { status: "ok", result: { ...result, to } };
+  }
+}

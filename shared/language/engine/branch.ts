@@ -1,0 +1,109 @@
+/** A branch: one sequential thread of a program, with its own clock, step counters and random draws. */
+import { toCotalError } from "../../protocol/base/errors.ts";
+import { isCode } from "../codes.ts";
+import { type Position, truncate } from "../diagnostics.ts";
+import { LIMITS } from "../limits.ts";
+import { type Eventual, after, recover } from "../runtime/eventual.ts";
+import { Halt, type Meter } from "../runtime/meter.ts";
+import { type Context, ProgramError, describe, isPrimitive, isRecord } from "../runtime/values.ts";
+import { START } from "../syntax/tree.ts";
+import type { StepError } from "../types.ts";
+import type { Walk } from "./walk.ts";
+
+/** Unwinds a cancelled branch at its next effect. A program cannot catch it. */
+export const CANCELLED = new Error("the branch was cancelled");
+
+export type BranchOutcome<T> =
+  | { readonly status: "ok"; readonly value: T }
+  | { readonly status: "failed"; readonly error: ProgramError }
+  | { readonly status: "cancelled" };
+
+const BRANCH_BYTES = 2048;
+
+export class Branch implements Context {
+  readonly walk: Walk;
+  readonly meter: Meter;
+  readonly path: string;
+  readonly occurrences = new Map<string, number>();
+  depth = 0;
+  calls = 0;
+  at: Position = START;
+  /** The run clock: the latest end of a step that this branch has awaited. */
+  clock: number;
+  draws = 0;
+  /** The `seq` of this branch's latest step. */
+  lastSeq = -1;
+  /** True inside a scope that had settled before this walk. */
+  replaying = false;
+  cancelled = false;
+  /** Interrupts whatever the branch is waiting for. */
+  onCancel: (() => void) | undefined;
+  #nesting = 0;
+
+  constructor(walk: Walk, path = "") {
+    this.walk = walk;
+    this.meter = walk.meter;
+    this.path = path;
+    this.clock = walk.run.pins.startedAt;
+  }
+
+  child(path: string): Branch {
+    if (this.#nesting >= LIMITS.scopeDepth) throw new Halt("L4101", `more than ${LIMITS.scopeDepth} scopes are nested`);
+    this.meter.allocate(BRANCH_BYTES);
+    const { calls, at, clock, replaying, cancelled } = this;
+    const child = new Branch(this.walk, path);
+    child.#nesting = this.#nesting + 1;
+    return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: this.depth + 1 });
+  }
+
+  advanceClock(time: number | undefined): void {
+    if (time !== undefined && time > this.clock) this.clock = time;
+  }
+
+  cancel(): void {
+    if (this.cancelled) return;
+    this.cancelled = true;
+    this.onCancel?.();
+  }
+
+  /** Resolves with undefined if the branch is cancelled first. */
+  untilCancelled<T>(promise: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      this.onCancel = () => resolve(undefined);
+      if (this.cancelled) resolve(undefined);
+      promise.then(resolve, reject);
+    });
+  }
+
+  /** Runs the branch's code and never throws. Anything but a program's error or cancellation halts the walk. */
+  run<T>(body: () => Eventual<T>): Eventual<BranchOutcome<T>> {
+    return recover<BranchOutcome<T>>(
+      () => after(body(), (value) => ({ status: "ok", value })),
+      (thrown) => {
+        if (thrown === CANCELLED) return { status: "cancelled" };
+        const error = thrown instanceof ProgramError ? thrown : toHalt(thrown);
+        error.at ??= this.at;
+        if (error instanceof ProgramError) return { status: "failed", error };
+        this.walk.halt(error);
+        return { status: "cancelled" };
+      },
+    );
+  }
+}
+
+function toHalt(cause: unknown): Halt {
+  if (cause instanceof Halt) return cause;
+  if (cause instanceof RangeError) return new Halt("L4101", undefined, { cause });
+  return new Halt("L4000", `the workflow engine failed: ${toCotalError(cause).message}`, { cause });
+}
+
+/** Summarises a thrown value, which can be anything, for the journal and for people. */
+export function toStepError({ value }: ProgramError): StepError {
+  const { code, kind, message } = isRecord(value) ? value : { code: undefined, kind: undefined, message: value };
+  const fallback = `the program threw ${isPrimitive(value) ? String(value) : `${describe(value)} without a message`}`;
+  return {
+    code: isCode(code) ? code : "L4000",
+    kind: typeof kind === "string" ? truncate(kind, 64) : "scope-fault",
+    message: truncate(typeof message === "string" ? message : fallback),
+  };
+}

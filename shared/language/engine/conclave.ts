@@ -1,0 +1,61 @@
+/** `conclave`: opens a channel for some agents, runs a body, and closes the channel however the body ends. */
+import type { Json } from "../../protocol/base/canonical.ts";
+import { toJson } from "../runtime/data.ts";
+import { type Value, callable } from "../runtime/values.ts";
+import type { Arguments } from "./arguments.ts";
+import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
+import { cancel, dispatch, requestFor } from "./dispatch.ts";
+import { Step } from "./step.ts";
+
+export async function runConclave(args: Arguments, branch: Branch): Promise<Value> {
+  const step = new Step("conclave", args, branch);
+  if (!step.settled && step.entry?.result === undefined) await open(step);
+  const { settled } = step;
+  if (settled && (settled.result === undefined || settled.status === "cancelled")) {
+    branch.walk.trace?.skipped.add(step.key);
+    return step.deliver(settled);
+  }
+  if (!settled) branch.walk.open.set(step.key, requestFor(step, 0));
+  const outcome = await runBody(step, args.local["body"]);
+  if (!settled) {
+    await close(step);
+    const error = outcome.status === "failed" && { error: toStepError(outcome.error) };
+    step.settle({ status: outcome.status, closed: true, ...error }, branch.clock);
+  } else if (outcome.status !== settled.status && !branch.cancelled) {
+    throw step.diverged(`was recorded as ${settled.status}, but now ends differently`);
+  }
+  if (outcome.status === "ok") return outcome.value;
+  throw outcome.status === "failed" ? outcome.error : CANCELLED;
+}
+
+/** Records the channel in a second pending entry, so that a resume can replay the body without the host. */
+async function open(step: Step): Promise<void> {
+  await step.readyToAct();
+  const outcome = await dispatch(step, 0);
+  if (outcome.status === "ok") {
+    step.update({ result: outcome.result });
+  } else {
+    // Some members may have joined.
+    await close(step);
+    step.settle({ ...outcome, closed: true }, step.now());
+  }
+}
+
+async function runBody(step: Step, body: Value): Promise<BranchOutcome<Json>> {
+  const { branch } = step;
+  const channel = step.receive(step.entry?.result ?? null);
+  const child = step.child("body");
+  // The body is not concurrent with its parent, so it may change the parent's variables.
+  child.depth = branch.depth;
+  branch.onCancel = () => child.cancel();
+  const outcome = await child.run(async () =>
+    toJson((await callable(body, "the body").call([channel], child)) ?? null, "the result of conclave", child),
+  );
+  branch.advanceClock(child.clock);
+  return outcome;
+}
+
+async function close(step: Step): Promise<void> {
+  await step.readyToAct();
+  await cancel(step, requestFor(step, 0));
+}

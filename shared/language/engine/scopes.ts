@@ -1,0 +1,199 @@
+/**
+ * `parallel`, `race` and `fanOut`.
+ *
+ * Invariants
+ * 1. A scope ends only after all its branches have, so nothing that it started is still running.
+ * 2. The deciding branch (a race's winner, or the first to fail) is chosen by run clock and then by declaration
+ *    order, never by the order in which the host reported results.
+ * 3. The entry records that decision but no results. A replay runs the deciding branch again, or all branches if
+ *    there was none, so it detects changes inside them and the combined result has no size limit of its own.
+ */
+import type { Json } from "../../protocol/base/canonical.ts";
+import { ARRAY_METHODS } from "../library/arrays.ts";
+import { asArray } from "../library/functions.ts";
+import { isBranchKey } from "../library/signatures.ts";
+import { LIMITS } from "../limits.ts";
+import { assertRecordable, toJson } from "../runtime/data.ts";
+import { Halt } from "../runtime/meter.ts";
+import { Fn, type Value, callable, describe, fault, isRecord, transferToParent } from "../runtime/values.ts";
+import type { JournalEntry } from "../types.ts";
+import type { Arguments } from "./arguments.ts";
+import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
+import { branchPath, digest } from "./journal.ts";
+import { Step } from "./step.ts";
+
+type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
+type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Json> };
+type Results = (readonly [key: string, value: Json])[];
+
+const frozen = (value: Json): Value => Object.freeze(value) as Value;
+
+export async function runParallel(args: Arguments, branch: Branch): Promise<Value> {
+  const { branches } = args.local;
+  const results = await runScope("parallel", args, armsOf(branches, branch), branch);
+  return frozen(Array.isArray(branches) ? results.map(([, value]) => value) : Object.fromEntries(results));
+}
+
+export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
+  const { branches } = args.local;
+  const arms = armsOf(branches, branch);
+  if (arms.length === 0) throw fault("L4016", "race needs at least one branch");
+  const [[key, value]] = (await runScope("race", args, arms, branch)) as [Results[number]];
+  return frozen({ winner: Array.isArray(branches) ? Number(key) : key, value });
+}
+
+const defaultKey = new Fn(([item]) => (isRecord(item) ? item["id"] : item));
+
+export async function runFanOut(args: Arguments, branch: Branch): Promise<Value> {
+  const items = [...asArray(args.local["items"])];
+  const body = callable(args.local["body"], "the body");
+  const keys = asArray(await ARRAY_METHODS.map(items, [args.local["key"] ?? defaultKey], branch));
+  const arms = keys.map((key, index): Arm => {
+    if (typeof key !== "string" && typeof key !== "number")
+      throw fault("L3021", `the key of item ${index} is ${describe(key)}`);
+    return { key: String(key), body, args: [items[index], index] };
+  });
+  return frozen((await runScope("fanOut", args, arms, branch)).map(([, value]) => value));
+}
+
+function armsOf(branches: Value, { meter }: Branch): Arm[] {
+  if (!isRecord(branches) && !Array.isArray(branches))
+    throw fault("L4016", `expected a record of functions, not ${describe(branches)}`);
+  meter.spend(Object.keys(branches).length);
+  return Object.entries(branches).map(([key, body]) => ({ key, body: callable(body, `the branch ${key}`), args: [] }));
+}
+
+function checkedKeys(arms: readonly Arm[], branch: Branch): string[] {
+  if (arms.length > LIMITS.branches) throw new Halt("L4102", `a scope has more than ${LIMITS.branches} branches`);
+  const keys = new Set<string>();
+  for (const { key } of arms) {
+    if (!isBranchKey(key)) throw fault("L3025", `"${key}" is not a valid branch key`);
+    if (keys.has(key)) throw fault("L3024", `two branches have the key "${key}"`);
+    keys.add(key);
+  }
+  assertRecordable([...keys], "the list of branch keys", branch);
+  return [...keys];
+}
+
+async function runScope(
+  kind: "parallel" | "race" | "fanOut",
+  args: Arguments,
+  arms: Arm[],
+  branch: Branch,
+): Promise<Results> {
+  const branches = checkedKeys(arms, branch);
+  const step = new Step(kind, args, branch);
+  if (!step.entry) step.begin({ branches });
+  const ended = step.settled ? await replay(step, step.settled, arms) : decide(step, arms, await runArms(step, arms));
+  branch.advanceClock(step.entry?.endedAt);
+  return ended.map(({ key, outcome }) => {
+    if (outcome.status === "ok") return [key, outcome.value];
+    if (outcome.status === "cancelled") throw CANCELLED;
+    transferToParent(outcome.error.value, branch);
+    throw outcome.error;
+  });
+}
+
+async function runArm({ key, body, args }: Arm, child: Branch): Promise<Ended> {
+  const outcome = await child.run(async () =>
+    toJson((await body.call(args, child)) ?? null, `the result of ${key}`, child),
+  );
+  return { key, clock: child.clock, outcome };
+}
+
+/** Returns the outcomes of the branches that started, in declaration order. */
+async function runArms(step: Step, arms: readonly Arm[]): Promise<Ended[]> {
+  const { walk } = step.branch;
+  const children = arms.map(({ key }) => step.child(key));
+  const cancelAll = (): void => children.forEach((child) => child.cancel());
+  step.branch.onCancel = cancelAll;
+  const ended: (Ended | undefined)[] = arms.map(() => undefined);
+  const queue = children.entries();
+  let decided = false;
+  const work = async (): Promise<void> => {
+    for (const [index, child] of queue) {
+      // A branch that began before a resume must run, so that its pending effects are cancelled.
+      if (decided && !walk.lastSeqByPath.has(child.path)) continue;
+      const result = await runArm(arms[index] as Arm, child);
+      ended[index] = result;
+      if (decided || (result.outcome.status === "ok" && step.kind !== "race")) continue;
+      decided = true;
+      cancelAll();
+    }
+  };
+  const concurrency = Number(step.input["concurrency"] ?? Infinity);
+  await Promise.all(arms.slice(0, concurrency).map(work));
+  walk.assertRunning();
+  return ended.filter((result) => result !== undefined);
+}
+
+/** Settles the scope, and returns the branches that make up its result. */
+function decide(step: Step, arms: readonly Arm[], ended: Ended[]): Ended[] {
+  const branches = arms.map(({ key }) => key);
+  const [first] = ended
+    .filter(({ outcome: { status } }) => status === "failed" || (status === "ok" && step.kind === "race"))
+    .sort((a, b) => a.clock - b.clock);
+  if (first === undefined) {
+    const status = ended.every(({ outcome }) => outcome.status === "ok") ? "ok" : "cancelled";
+    step.settle(
+      { status, branches },
+      ended.reduce((latest, { clock }) => Math.max(latest, clock), step.branch.clock),
+    );
+    return ended;
+  }
+  const { key: winner, outcome, clock } = first;
+  const losers = arms.filter(({ key }) => key !== winner);
+  step.settle(
+    {
+      status: outcome.status,
+      branches,
+      cancel: { winner, losers: losers.map(({ key }) => key) },
+      ...(outcome.status === "failed" && { error: toStepError(outcome.error) }),
+      ...(step.kind === "race" && { branchDigest: digestBodies(losers, step.branch) }),
+    },
+    clock,
+  );
+  return [first];
+}
+
+/** Ignores white space and the order of the branches. */
+function digestBodies(arms: readonly Arm[], branch: Branch): string {
+  const bodies = arms.map(({ key, body }) => {
+    branch.meter.allocateString(body.source.length);
+    return `${key}:${body.source.replace(/\s+/g, "")}`;
+  });
+  return digest(JSON.stringify(bodies.sort()));
+}
+
+async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Promise<Ended[]> {
+  const keys = new Set(arms.map(({ key }) => key));
+  const missing = entry.branches?.find((key) => !keys.has(key));
+  if (missing !== undefined)
+    throw new Halt("L5022", `the recorded branch ${missing} of ${step.key} is missing`, { step: step.key });
+  if (entry.branches && keys.size > entry.branches.length)
+    throw step.diverged("has finished, but now has more branches");
+  const counts = ({ key }: Arm): boolean => (entry.cancel ? key === entry.cancel.winner : entry.status === "ok");
+  const losers = arms.filter((arm) => !counts(arm));
+  if (entry.branchDigest !== undefined && entry.branchDigest !== digestBodies(losers, step.branch)) {
+    throw step.diverged("has finished, but the code of a losing branch has changed");
+  }
+  await traceLosers(step, losers);
+  if (entry.status === "cancelled") throw CANCELLED;
+  const ended = await runArms(step, arms.filter(counts));
+  if (ended.some(({ outcome }) => outcome.status !== entry.status) && !step.branch.cancelled) {
+    throw step.diverged(`was recorded as ${entry.status}, but now ends differently`);
+  }
+  return ended;
+}
+
+/** Lets a dry walk account for the steps of the branches that a replay leaves out. */
+async function traceLosers(step: Step, losers: readonly Arm[]): Promise<void> {
+  const { trace, lastSeqByPath } = step.branch.walk;
+  if (trace === undefined) return;
+  for (const arm of losers) {
+    const path = branchPath(step.key, arm.key);
+    trace.skipped.add(path);
+    if (!trace.enterLosers || !lastSeqByPath.has(path)) continue;
+    await runArm(arm, Object.assign(step.child(arm.key), { replaying: false, cancelled: true }));
+  }
+}

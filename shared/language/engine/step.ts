@@ -1,0 +1,140 @@
+/** One step of a branch: its key, its entry in the journal, and the result that the program receives. */
+import type { Json } from "../../protocol/base/canonical.ts";
+import { STEP_SIGNATURES } from "../library/signatures.ts";
+import { assertRecordable, canonicalFields, measure, toJson } from "../runtime/data.ts";
+import { Halt, SIZE } from "../runtime/meter.ts";
+import { ProgramError, type Value, type ValueRecord } from "../runtime/values.ts";
+import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
+import type { Arguments } from "./arguments.ts";
+import { type Branch, CANCELLED } from "./branch.ts";
+import { branchPath, digest, keyOf } from "./journal.ts";
+import { never } from "./walk.ts";
+
+function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
+  const { hashed } = STEP_SIGNATURES[kind];
+  let fields: ValueRecord = input;
+  if (hashed.includes("kind")) fields = { ...input, kind, name };
+  // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
+  else if (kind === "checkpoint" && input["onExpiry"] !== "escalate") fields = { ...input, onExpiry: undefined };
+  return digest(canonicalFields(fields, hashed));
+}
+
+export class Step {
+  readonly branch: Branch;
+  readonly kind: StepKind;
+  readonly name: string;
+  readonly input: JsonRecord;
+  readonly scope: string;
+  readonly occurrence: number;
+  readonly key: string;
+  readonly inputHash: string;
+  readonly line: number;
+  /** The step's latest entry. */
+  entry: JournalEntry | undefined;
+
+  /** Looks the step up in the journal, and halts the run if it was recorded with other inputs. */
+  constructor(kind: StepKind, { name, input }: Arguments, branch: Branch) {
+    assertRecordable(input, `the input of ${kind}`, branch);
+    const label = `${kind}:${name}`;
+    this.branch = branch;
+    this.kind = kind;
+    this.name = name;
+    this.input = input;
+    this.scope = branch.path;
+    this.occurrence = branch.occurrences.get(label) ?? 0;
+    branch.occurrences.set(label, this.occurrence + 1);
+    this.key = keyOf(this);
+    this.inputHash = hashInput(kind, name, input);
+    this.line = branch.at.line;
+    this.entry = branch.walk.recorded.get(this.key);
+    branch.lastSeq = this.entry?.seq ?? Infinity;
+    if (this.entry && this.entry.inputHash !== this.inputHash) throw this.diverged("was recorded with other arguments");
+    if (!this.entry && branch.replaying) throw this.diverged("is new in a scope that has already finished");
+    branch.walk.trace?.reached.set(this.key, { line: this.line, input });
+  }
+
+  /** The final entry, if there is one. A refused step is not final. */
+  get settled(): JournalEntry | undefined {
+    return this.entry?.state === "settled" && this.entry.status !== "refused" ? this.entry : undefined;
+  }
+
+  diverged(reason: string): Halt {
+    return new Halt("L5001", `the step ${this.key} ${reason}`, { step: this.key });
+  }
+
+  child(branchKey: string): Branch {
+    const child = this.branch.child(branchPath(this.key, branchKey));
+    child.replaying = this.settled !== undefined;
+    return child;
+  }
+
+  /** Returns a promise if the step must wait before it does anything new. In a dry walk it never resolves. */
+  readyToAct(): Promise<void> | undefined {
+    const { walk } = this.branch;
+    if (walk.trace && this.branch.cancelled) throw CANCELLED;
+    if (walk.trace) return never();
+    return this.scope !== "" && walk.recorded.size > 0 ? walk.replayed() : undefined;
+  }
+
+  /** The host's time, which may be behind the run clock after a move to another host. */
+  now(): number {
+    return Math.max(this.branch.walk.host.now(), this.branch.clock);
+  }
+
+  /** Appends a new pending entry. */
+  begin(fields: Partial<JournalEntry>): JournalEntry {
+    const { walk } = this.branch;
+    const { scope, kind, name, occurrence, inputHash, line } = this;
+    const seq = this.entry?.seq ?? walk.takeSeq();
+    const entry: JournalEntry = {
+      v: 1,
+      seq,
+      run: walk.run.runId,
+      scope,
+      kind,
+      name,
+      occurrence,
+      inputHash,
+      state: "pending",
+      startedAt: this.now(),
+      line,
+    };
+    return this.#append(Object.assign(entry, fields, this.entry?.inherited && { inherited: this.entry.inherited }));
+  }
+
+  /** Appends a changed copy of the latest entry. */
+  update(fields: Partial<JournalEntry>): JournalEntry {
+    return this.#append(Object.assign({}, this.entry, fields));
+  }
+
+  settle(fields: Partial<JournalEntry>, endedAt: number): JournalEntry {
+    const entry = this.update({ state: "settled", ...fields, endedAt });
+    this.branch.walk.open.delete(this.key);
+    return entry;
+  }
+
+  /** Returns or throws what an entry records. Live and replayed steps both end here, so they cannot differ. */
+  deliver({ status, result, error, endedAt, inherited }: JournalEntry): Value {
+    if (status === "cancelled") throw CANCELLED;
+    this.branch.advanceClock(inherited?.endedAt ?? endedAt);
+    if (status === "failed") throw new ProgramError(this.receive(error ?? null), this.key);
+    return this.receive(inherited?.result ?? result ?? null);
+  }
+
+  /** Returns a frozen copy of a recorded value. */
+  receive(value: Json): Json {
+    try {
+      const copy = toJson(value, "result", this.branch);
+      this.branch.meter.allocate(measure(copy, this.branch) * SIZE.character);
+      return copy;
+    } catch (thrown) {
+      throw thrown instanceof ProgramError ? new Halt("L5024", undefined, { step: this.key }) : thrown;
+    }
+  }
+
+  #append(entry: JournalEntry): JournalEntry {
+    this.branch.walk.append(entry);
+    this.entry = entry;
+    return entry;
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * The state of a walk: one execution of a program from its first line, over the journal so far.
+ *
+ * Invariants
+ * 1. The host is asked to perform or cancel an effect only when every earlier entry is durable. No other append is
+ *    awaited, so a step's settled entry and the next step's pending entry share a round trip.
+ * 2. After `halt`, nothing more is appended, performed or cancelled.
+ * 3. After a resume, no branch starts an effect until all branches have replayed their recorded steps. Otherwise a
+ *    branch that has already lost a race could act before the winner has been replayed.
+ */
+import { deferred } from "../../async/deferred.ts";
+import type { Json } from "../../protocol/base/canonical.ts";
+import { toCotalError } from "../../protocol/base/errors.ts";
+import { nextMacrotask } from "../runtime/eventual.ts";
+import { Halt, Meter } from "../runtime/meter.ts";
+import type { EffectRequest, Host, JournalEntry, RunState } from "../types.ts";
+import { Agents } from "./agents.ts";
+import { foldJournal } from "./journal.ts";
+
+/** Collects what a dry walk finds. A dry walk records nothing, and each branch stops at its first unsettled effect. */
+export type Trace = {
+  /** Whether to walk the branches that a settled scope cancelled. */
+  readonly enterLosers: boolean;
+  readonly reached: Map<string, { readonly line: number; readonly input: Json }>;
+  /** The paths of branches whose steps need no replay. */
+  readonly skipped: Set<string>;
+};
+
+export const never = (): Promise<never> => new Promise(() => undefined);
+
+export class Walk {
+  readonly run: RunState;
+  readonly host: Host;
+  readonly trace: Trace | undefined;
+  readonly meter: Meter;
+  readonly agents = new Agents();
+  /** The journal as it was when the walk began. */
+  readonly recorded: ReadonlyMap<string, JournalEntry>;
+  /** The `seq` of the last recorded step of each branch. */
+  readonly lastSeqByPath = new Map<string, number>();
+  /** The effects that may be active at the host, by key. */
+  readonly open = new Map<string, EffectRequest>();
+  readonly performing = new Set<EffectRequest>();
+  readonly halted = deferred<void>();
+  haltedBy: Halt | undefined;
+  output: Json = null;
+  /** Resolves when every append so far has succeeded or failed. */
+  appended: Promise<void> = Promise.resolve();
+  #nextSeq = 0;
+  #busy = 0;
+  #replayed: Promise<void> | undefined;
+
+  constructor(run: RunState, host: Host, trace?: Trace) {
+    this.run = run;
+    this.host = host;
+    this.trace = trace;
+    this.meter = new Meter(run.pins);
+    this.recorded = foldJournal(run.journal);
+    for (const entry of this.recorded.values()) {
+      this.#nextSeq = Math.max(this.#nextSeq, entry.seq + 1);
+      this.lastSeqByPath.set(entry.scope, entry.seq);
+      this.agents.register(entry);
+    }
+  }
+
+  get isWaiting(): boolean {
+    return this.#busy === 0 && this.meter.yielding === 0 && this.performing.size > 0 && !this.haltedBy;
+  }
+
+  halt(reason: Halt): void {
+    this.haltedBy ??= reason;
+    this.meter.interrupt = this.haltedBy;
+    this.halted.resolve();
+  }
+
+  assertRunning(): void {
+    if (this.haltedBy) throw this.haltedBy;
+  }
+
+  takeSeq(): number {
+    const { effectCeiling } = this.run.pins;
+    if (this.#nextSeq >= effectCeiling) throw new Halt("L4009", `the run reached its limit of ${effectCeiling} steps`);
+    return this.#nextSeq++;
+  }
+
+  append(entry: JournalEntry): void {
+    this.assertRunning();
+    this.appended = this.#store(entry, this.appended);
+  }
+
+  /** Calls the host for something brief, during which the run does not count as waiting. */
+  async callHost<T>(step: string, call: () => Promise<T>): Promise<T> {
+    this.assertRunning();
+    this.#busy += 1;
+    try {
+      return await call();
+    } catch (cause) {
+      throw hostFailure(step, cause);
+    } finally {
+      this.#busy -= 1;
+    }
+  }
+
+  /** Invariant 3. */
+  replayed(): Promise<void> {
+    return (this.#replayed ??= this.allBlocked());
+  }
+
+  /** Resolves when no branch is running pure code or replaying. */
+  async allBlocked(): Promise<void> {
+    this.#busy += 1;
+    do await nextMacrotask();
+    while (this.meter.yielding > 0);
+    this.#busy -= 1;
+  }
+
+  async #store(entry: JournalEntry, previous: Promise<void>): Promise<void> {
+    this.#busy += 1;
+    try {
+      await this.host.append(entry);
+    } catch (cause) {
+      // This replaces any other reason: a run must not be reported as failed on the basis of an entry that was lost.
+      if (this.haltedBy?.code !== "L5010") this.haltedBy = undefined;
+      this.halt(new Halt("L5010", `cannot append to the journal: ${toCotalError(cause).message}`, { cause }));
+    }
+    await previous;
+    this.#busy -= 1;
+  }
+}
+
+export function hostFailure(step: string, cause: unknown): Halt {
+  return new Halt("L5012", `the host released the run: ${toCotalError(cause).message}`, { step, cause });
+}

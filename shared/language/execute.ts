@@ -1,0 +1,60 @@
+/** Runs a program over its journal, either with a host or as a dry walk. */
+import type { Code } from "./codes.ts";
+import { diagnose } from "./diagnostics.ts";
+import { Branch, toStepError } from "./engine/branch.ts";
+import { cotalRecord } from "./engine/builtins.ts";
+import { type Trace, Walk, never } from "./engine/walk.ts";
+import { LANGUAGE_VERSION } from "./pins.ts";
+import type { Program } from "./program.ts";
+import { Halt } from "./runtime/meter.ts";
+import type { Execution, Host, RunResult, RunState } from "./types.ts";
+
+/** Halts that are not the program's failure. The run can continue with another host, journal or source. */
+const RESUMABLE: ReadonlySet<Code> = new Set(["L5001", "L5010", "L5011", "L5012", "L5022", "L5023", "L5024", "L5025"]);
+
+/** Starts or resumes a run. The host is first called after this function has returned. */
+export function execute(program: Program, run: RunState, host: Host): Execution {
+  const walk = new Walk(run, host);
+  const root = new Branch(walk);
+  return {
+    result: Promise.resolve().then(() => runToEnd(program, root)),
+    waiting: () => (walk.isWaiting ? [...walk.performing] : undefined),
+    release: () => walk.halt(new Halt("L5012")),
+    cancel: () => root.cancel(),
+  };
+}
+
+/** Replays a journal without performing anything. `result` is undefined if the program would go on to an effect. */
+export async function dryWalk(
+  program: Program,
+  run: RunState,
+  enterLosers: boolean,
+): Promise<Trace & { readonly result: RunResult | undefined }> {
+  const trace: Trace = { enterLosers, reached: new Map(), skipped: new Set() };
+  const host: Host = { now: () => run.pins.startedAt, append: () => Promise.resolve(), perform: never, cancel: never };
+  const walk = new Walk(run, host, trace);
+  const result = await Promise.race([runToEnd(program, new Branch(walk)), walk.allBlocked().then(() => undefined)]);
+  return { ...trace, result };
+}
+
+async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
+  const { walk } = root;
+  const { runId, pins, journal } = walk.run;
+  if (pins.languageVersion !== LANGUAGE_VERSION) walk.halt(new Halt("L5023"));
+  if (journal.some(({ run }) => run !== runId)) walk.halt(new Halt("L5011"));
+  const outcome = walk.haltedBy
+    ? undefined
+    : await Promise.race([root.run(() => program.main(cotalRecord(root), root)), walk.halted.promise]);
+  await walk.appended;
+  const open = [...walk.open.values()];
+  if (walk.haltedBy) {
+    const { code, cause } = walk.haltedBy;
+    const state = RESUMABLE.has(code) ? "released" : "failed";
+    return { state, error: diagnose(program, walk.haltedBy), open, ...(cause !== undefined && { cause }) };
+  }
+  if (!outcome || outcome.status === "cancelled" || root.cancelled) return { state: "cancelled" };
+  if (outcome.status === "ok") return { state: "completed", output: walk.output };
+  const { code, message } = toStepError(outcome.error);
+  const { at, step } = outcome.error;
+  return { state: "failed", error: diagnose(program, { code: code as Code, message, at, step }), open };
+}

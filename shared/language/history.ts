@@ -1,0 +1,114 @@
+/** Reads a run's journal together with a program: for a timeline, a migration or a fork. */
+import { isObject } from "../protocol/base/json.ts";
+import type { Code } from "./codes.ts";
+import { LanguageError, diagnose } from "./diagnostics.ts";
+import { foldJournal, keyOf, withAncestors } from "./engine/journal.ts";
+import { dryWalk } from "./execute.ts";
+import type { Program } from "./program.ts";
+import type {
+  AgentHandle,
+  ForkPlan,
+  JournalEntry,
+  MigrationOptions,
+  MigrationPlan,
+  Orphan,
+  RunState,
+  StepView,
+} from "./types.ts";
+
+const SCOPE_KINDS = new Set(["parallel", "race", "fanOut"]);
+const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask"]);
+const KEPT_ORPHANS = new Set(["turn", "call", "post"]);
+
+/** Lists the recorded steps. The journal holds only hashes of their inputs, so a replay recomputes them. */
+export async function describeSteps(program: Program, run: RunState): Promise<StepView[]> {
+  const { reached } = await dryWalk(program, run, true);
+  return [...foldJournal(run.journal)].map(([key, entry]) => ({
+    key,
+    entry,
+    ...(entry.line !== undefined && { line: entry.line }),
+    ...reached.get(key),
+  }));
+}
+
+/** Checks whether a run can continue with a new program. */
+export async function planMigration(
+  program: Program,
+  run: RunState,
+  options: MigrationOptions = {},
+): Promise<MigrationPlan> {
+  const { reached, skipped, result } = await dryWalk(program, run, false);
+  if (result && "error" in result) return { errors: [result.error], orphans: [], consumedThrough: -1 };
+  const errors = [];
+  const orphans: Orphan[] = [];
+  let consumedThrough = -1;
+  for (const [key, entry] of foldJournal(run.journal)) {
+    if (reached.has(key) || withAncestors(key).some((path) => skipped.has(path))) {
+      consumedThrough = Math.max(consumedThrough, entry.seq);
+      continue;
+    }
+    const code = orphanError(entry, options.carried?.includes(key) ?? false);
+    if (code === undefined) {
+      orphans.push({ key, entry, verdict: KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
+    } else if ((code === "L5003" || code === "L5004") && options.overrides?.includes(key)) {
+      orphans.push({ key, entry, verdict: "overridden" });
+    } else {
+      orphans.push({ key, entry, verdict: "rejected" });
+      errors.push(diagnose(program, { code, step: key }));
+    }
+  }
+  return { errors, orphans, consumedThrough };
+}
+
+function orphanError({ kind, state, status, result }: JournalEntry, carried: boolean): Code | undefined {
+  const mayHaveHappened = state === "pending" || status === "ok";
+  switch (kind) {
+    case "spawn":
+      return mayHaveHappened ? "L5003" : undefined;
+    case "checkpoint":
+      return isObject(result) && result["status"] === "resolved" ? "L5004" : undefined;
+    case "notify":
+      return mayHaveHappened && !carried ? "L5013" : undefined;
+    case "conclave":
+      return state === "pending" ? "L5014" : undefined;
+    default:
+      return IGNORED_ORPHANS.has(kind) || KEPT_ORPHANS.has(kind) ? undefined : "L5015";
+  }
+}
+
+/** Returns the parent's journal as it was just before a step began. Effects that were in progress then start again. */
+export async function planFork(program: Program, parent: RunState, stepKey: string, runId: string): Promise<ForkPlan> {
+  const error = (code: Code, step: string): LanguageError => new LanguageError(diagnose(program, { code, step }));
+  const cut = parent.journal.findIndex((entry) => keyOf(entry) === stepKey);
+  if (cut < 0) throw error("L5017", stepKey);
+  const prefix = parent.journal.slice(0, cut);
+  const { reached, result } = await dryWalk(program, { ...parent, journal: prefix }, true);
+  if (result?.state === "released") throw new LanguageError(result.error);
+  const journal: JournalEntry[] = [];
+  const adopted: AgentHandle[] = [];
+  const restarted = new Set<string>();
+  for (const [key, entry] of foldJournal(prefix)) {
+    if (entry.state === "pending" && !SCOPE_KINDS.has(entry.kind)) {
+      if (entry.kind === "conclave" || withAncestors(stepKey).includes(key)) throw error("L5020", key);
+      restarted.add(key);
+    }
+    if (withAncestors(key).some((path) => restarted.has(path))) continue;
+    const handle = entry.kind === "spawn" && entry.status === "ok" ? (entry.result as AgentHandle) : undefined;
+    const input = reached.get(key)?.input;
+    const adopt = isObject(input) && input["onFork"] === "adopt";
+    if (handle && adopt) adopted.push(handle);
+    else if (handle?.worktree !== undefined) throw error("L5019", key);
+    journal.push({ ...(handle && !adopt ? toRespawn(entry) : entry), run: runId });
+  }
+  if (!reached.has(stepKey)) throw error("L5018", stepKey);
+  return { journal, adopted };
+}
+
+/** A refused step is performed on the next walk, under a request id of the new run. */
+function toRespawn({ result = null, requestId: _parentRequestId, ...entry }: JournalEntry): JournalEntry {
+  return {
+    ...entry,
+    status: "refused",
+    inherited: entry.inherited ?? { result, endedAt: entry.endedAt ?? entry.startedAt },
+  };
+}

@@ -1,0 +1,205 @@
+/** The parameters and options of every step and event. The validator checks literals against them, the engine the rest. */
+import { z } from "zod";
+import { isChannel } from "../../protocol/base/channels.ts";
+import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../protocol/base/grammar.ts";
+import type { Code } from "../codes.ts";
+import { LIMITS } from "../limits.ts";
+import type { StepKind, WaitEvent } from "../types.ts";
+import { Duration } from "./duration.ts";
+
+export type Field = {
+  /** Absent if the field holds functions, which are not part of the step's input. */
+  readonly schema?: z.ZodType;
+  readonly code?: Code;
+  /** Parameters are always required; this marks a required option. */
+  readonly required?: boolean;
+};
+
+export type Signature = {
+  readonly params: readonly (readonly [string, Field])[];
+  /** The fields of the record that follows the parameters. */
+  readonly options: ReadonlyMap<string, Field>;
+  /** The inputs that must not change between a run and its replay, sorted. */
+  readonly hashed: readonly string[];
+};
+
+const Label = z.string().min(1).max(256);
+const Count = z.int().min(1);
+const Interval = Duration.refine((ms) => ms > 0, "expected a duration above zero");
+const Agent = z.object({ agent: Label }, "expected an agent from spawn()").transform(({ agent }) => agent);
+const Agents = z.array(Agent).min(1).max(256);
+const Channel = z
+  .union([z.string(), z.object({ channel: z.string() })], "expected a channel")
+  .transform((value) => (typeof value === "string" ? value : value.channel).replace(/^#/, ""))
+  .refine(isChannel, 'expected a channel name such as "team.backend"');
+const Persona = z.union(
+  [Label, z.strictObject({ persona: Label, model: Label.optional(), variant: Label.optional() })],
+  "expected a name or { persona, model?, variant? }",
+);
+const Event = z.discriminatedUnion(
+  "event",
+  [
+    z.strictObject({ event: z.enum(["replied", "down"]), agent: Label }),
+    z.strictObject({
+      event: z.literal("message"),
+      channel: Channel,
+      from: Label.optional(),
+      matches: Label.optional(),
+    }),
+    z.strictObject({ event: z.literal("idle"), channel: Channel, duration: Count }),
+  ],
+  "expected replied(), message(), idle() or down()",
+);
+const line = (length: number): z.ZodString =>
+  z
+    .string()
+    .max(length)
+    .refine((text) => !NOT_ONE_LINE.test(text), "expected one line of text");
+const Fact = z.strictObject({
+  decision: line(128).min(1),
+  outcome: line(128).min(1),
+  detail: z
+    .record(line(32), z.union([line(128), z.number(), z.boolean(), z.null()]))
+    .refine((detail) => Object.keys(detail).length <= 8, "expected at most 8 fields")
+    .optional(),
+});
+
+const optionalName: Field = {
+  schema: z
+    .string()
+    .max(64)
+    .regex(/^[a-z0-9]+(?:-[a-z0-9]+)*$/, 'expected kebab-case, such as "code-review"'),
+  code: "L3014",
+};
+const name: Field = { ...optionalName, required: true };
+const agent: Field = { schema: Agent };
+const channel: Field = { schema: Channel };
+const text: Field = { schema: z.string() };
+const interval: Field = { schema: Interval };
+const anyJson: Field = { schema: z.unknown() };
+const answerSchema: Field = {
+  schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
+  code: "L4022",
+};
+
+function signature(
+  params: Record<string, Field>,
+  options: Record<string, Field> = {},
+  hashed: string[] = [],
+): Signature {
+  return { params: Object.entries(params), options: new Map(Object.entries(options)), hashed: hashed.toSorted() };
+}
+
+export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
+  spawn: signature(
+    { persona: { schema: Persona } },
+    {
+      name: optionalName,
+      worktree: {
+        schema: z.string().regex(/^[A-Za-z0-9][\w-]{0,63}$/, "expected up to 64 letters, digits, - and _"),
+        code: "L3048",
+      },
+      join: { schema: z.array(Channel).max(64), code: "L3048" },
+      role: { schema: z.string().regex(ROLE_TOKEN, "expected up to 64 letters, digits, - and _"), code: "L3048" },
+      permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
+      supervise: anyJson,
+      onFork: { schema: z.enum(["respawn", "adopt"]) },
+      events: anyJson,
+    },
+    ["persona", "model", "variant", "worktree", "role", "join"],
+  ),
+  turn: signature({ agent }, { name, prompt: text, deadline: interval }, ["agent", "deadline", "prompt"]),
+  ask: signature(
+    { agent },
+    {
+      name,
+      schema: { ...answerSchema, required: true },
+      prompt: text,
+      deadline: interval,
+      attempts: { schema: Count.max(100) },
+    },
+    ["agent", "schema", "deadline", "attempts", "prompt"],
+  ),
+  checkpoint: signature(
+    { name, prompt: text },
+    {
+      schema: answerSchema,
+      timeout: interval,
+      onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
+      to: { schema: Label },
+    },
+    ["prompt", "schema", "timeout", "onExpiry", "to"],
+  ),
+  sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
+  wait: signature({ event: { schema: Event } }, { name: optionalName, timeout: interval }, ["event", "timeout"]),
+  waitUntil: signature(
+    { probe: { code: "L3045" } },
+    {
+      name,
+      every: { ...interval, code: "L3046", required: true },
+      deadline: { ...interval, code: "L3047", required: true },
+      terminal: { code: "L4024" },
+    },
+    ["every", "deadline"],
+  ),
+  notify: signature({ agents: { schema: Agents }, fact: { schema: Fact, code: "L3043" } }, { name: optionalName }, [
+    "agents",
+    "fact",
+  ]),
+  monitor: signature({ agent }, { name: optionalName }, ["agent"]),
+  parallel: signature({ branches: {} }, { name: optionalName }, ["kind", "name"]),
+  race: signature({ branches: {} }, { name: optionalName }, ["kind", "name"]),
+  fanOut: signature(
+    { items: {}, body: { code: "L4011" } },
+    { name, key: { code: "L3021" }, concurrency: { schema: Count } },
+    ["kind", "name"],
+  ),
+  conclave: signature({ members: { schema: Agents }, body: { code: "L4011" } }, { name, channel }, [
+    "kind",
+    "name",
+    "members",
+    "channel",
+  ]),
+  call: signature(
+    {
+      endpoint: { schema: Label },
+      command: { schema: z.string().regex(COMMAND_TOKEN, "expected a command name") },
+      args: anyJson,
+    },
+    {
+      name,
+      retry: { schema: z.strictObject({ attempts: Count.max(100), backoff: Duration.default(1000) }) },
+      deadline: interval,
+    },
+    ["endpoint", "command", "args"],
+  ),
+  post: signature({ channel, text }, { name }, ["channel", "text"]),
+};
+
+/** The pure functions that describe an event or a channel. */
+export const DESCRIPTOR_SIGNATURES: Readonly<Record<WaitEvent["event"] | "channel", Signature>> = {
+  replied: signature({ agent }),
+  down: signature({ agent }),
+  message: signature(
+    { channel },
+    { from: { schema: z.union([Agent, Label], "expected an agent or a name") }, matches: { schema: Label } },
+  ),
+  idle: signature({ channel, duration: interval }),
+  channel: signature({ channel }),
+};
+
+export const isBranchKey = (key: string): boolean =>
+  key.length <= LIMITS.branchKeyLength && /^[^/#:\p{Cc}\p{Cs}]+$/u.test(key);
+
+/** Returns the code for a field that is missing or invalid. */
+export function fieldCode({ options }: Signature, key: string, field: Field, missing: boolean): Code {
+  return missing && key === "name" ? "L3012" : (field.code ?? (options.has(key) ? "L3011" : "L4016"));
+}
+
+export function describeInvalid(key: string, { issues: [issue] }: z.ZodError): string {
+  const reason = (issue?.message ?? "").replace(/^Invalid \w+: /, "").replace(/^./, (first) => first.toLowerCase());
+  return `invalid ${[key, ...(issue?.path ?? [])].join(".")}: ${reason}`;
+}
+
+export const describeUnknown = (key: string, { options }: Signature): string =>
+  `unknown option "${key}"; the options are: ${[...options.keys()].join(", ")}`;

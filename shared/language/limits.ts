@@ -1,0 +1,21 @@
+/** The fixed limits of the language. The step budget and the effect ceiling are pins, so each run records its own. */
+export const LIMITS = {
+  sourceBytes: 256 * 1024,
+  /** Levels of the syntax tree. */
+  syntaxDepth: 200,
+  callDepth: 1000,
+  scopeDepth: 16,
+  branches: 10_000,
+  branchKeyLength: 128,
+  /** UTF-16 code units. */
+  stringLength: 4 * 1024 * 1024,
+  arrayLength: 1_000_000,
+  /** The estimated size of all values that a run creates, including those that it no longer uses. */
+  memoryBytes: 128 * 1024 * 1024,
+  /** The JSON text of a step's input or result, or of a run's input or output. */
+  valueBytes: 256 * 1024,
+  /** Levels of nesting in such a value. */
+  valueDepth: 64,
+  /** Longer log lines and error messages are truncated. */
+  messageLength: 4096,
+} as const;

@@ -1,0 +1,31 @@
+/** Resolves a run's pins, and checks them on resume. */
+import { LanguageError, type Problem, diagnose } from "./diagnostics.ts";
+import type { Pins } from "./types.ts";
+
+export const LANGUAGE_VERSION = "1";
+
+export type PinOverrides = { readonly [Name in keyof Pins]?: Pins[Name] | undefined };
+
+export function resolvePins(runId: string, startedAt: number, overrides: PinOverrides = {}): Pins {
+  return assertPins({
+    seed: overrides.seed ?? runId,
+    startedAt: overrides.startedAt ?? startedAt,
+    yieldEvery: overrides.yieldEvery ?? 1024,
+    stepBudget: overrides.stepBudget ?? 1_000_000,
+    effectCeiling: overrides.effectCeiling ?? 10_000,
+    languageVersion: overrides.languageVersion ?? LANGUAGE_VERSION,
+  });
+}
+
+/** Returns the recorded pins. Throws if this engine cannot use them, or if the caller asks for different ones. */
+export function assertPins(recorded: Pins | undefined, requested: PinOverrides = {}): Pins {
+  const error = (problem: Problem): LanguageError => new LanguageError(diagnose({ file: "", source: "" }, problem));
+  if (recorded === undefined) throw error({ code: "L5021" });
+  for (const name of Object.keys(requested) as (keyof Pins)[]) {
+    if (requested[name] === undefined || requested[name] === recorded[name]) continue;
+    const message = `the run's ${name} is ${recorded[name]}, not ${requested[name]}`;
+    throw error({ code: name === "languageVersion" ? "L5008" : "L5009", message });
+  }
+  if (recorded.languageVersion !== LANGUAGE_VERSION) throw error({ code: "L5023" });
+  return recorded;
+}

@@ -1,0 +1,87 @@
+/** Counts a program's computation and memory, and lets other work run in between. */
+import { CODES, type Code } from "../codes.ts";
+import type { Position } from "../diagnostics.ts";
+import { LIMITS } from "../limits.ts";
+import type { Pins } from "../types.ts";
+import { nextMacrotask } from "./eventual.ts";
+
+/** Stops the whole run. No `catch` or `finally` block of the program runs for it, and no journal entry records it. */
+export class Halt extends Error {
+  readonly code: Code;
+  readonly step: string | undefined;
+  at: Position | undefined;
+
+  constructor(code: Code, message: string = CODES[code][0], options: { step?: string; cause?: unknown } = {}) {
+    super(message, options);
+    this.code = code;
+    this.step = options.step;
+  }
+}
+
+/** Estimated sizes in bytes. */
+export const SIZE = { character: 2, element: 16, field: 64, object: 64 } as const;
+
+/** Reading or creating this many bytes costs one unit of the step budget. */
+const BYTES_PER_UNIT = 512;
+
+export class Meter {
+  /** The number of branches that have yielded to the event loop. */
+  yielding = 0;
+  /** Once set, the program's next statement throws it. */
+  interrupt: Error | undefined;
+  readonly #pins: Pins;
+  #units = 0;
+  #bytes = 0;
+  #nextYield: number;
+
+  constructor(pins: Pins) {
+    this.#pins = pins;
+    this.#nextYield = pins.yieldEvery;
+  }
+
+  spend(units: number): void {
+    this.#units += units;
+    if (this.#units > this.#pins.stepBudget) {
+      throw new Halt("L4013", `the run used up its computation budget of ${this.#pins.stepBudget} units`);
+    }
+  }
+
+  /** Like `spend`, but returns a promise to await when it is time to yield. */
+  tick(units: number): Promise<void> | undefined {
+    if (this.interrupt) throw this.interrupt;
+    this.spend(units);
+    return this.#units < this.#nextYield ? undefined : this.#yield();
+  }
+
+  read(bytes: number): void {
+    this.spend(bytes / BYTES_PER_UNIT);
+  }
+
+  allocate(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes > LIMITS.memoryBytes) {
+      throw new Halt("L4102", `the run created more than ${LIMITS.memoryBytes / 2 ** 20} MiB of values`);
+    }
+    this.read(bytes);
+  }
+
+  allocateString(length: number): void {
+    if (length > LIMITS.stringLength) throw new Halt("L4102", `a string exceeds ${LIMITS.stringLength} characters`);
+    this.allocate(length * SIZE.character);
+  }
+
+  /** Accounts for `added` elements in an array that has `existing` ones. */
+  allocateElements(added: number, existing = 0): void {
+    if (added + existing > LIMITS.arrayLength)
+      throw new Halt("L4102", `an array exceeds ${LIMITS.arrayLength} elements`);
+    this.allocate(added * SIZE.element);
+  }
+
+  async #yield(): Promise<void> {
+    this.#nextYield = this.#units + this.#pins.yieldEvery;
+    this.yielding += 1;
+    await nextMacrotask();
+    this.yielding -= 1;
+    if (this.interrupt) throw this.interrupt;
+  }
+}

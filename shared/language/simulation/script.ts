@@ -1,0 +1,71 @@
+/** The script of a simulation: what agents, people and endpoints answer, and how long they take. */
+import { z } from "zod";
+import type { Json } from "../../protocol/base/canonical.ts";
+import { badRequest } from "../../protocol/base/errors.ts";
+import { isObject } from "../../protocol/base/json.ts";
+import { Duration } from "../library/duration.ts";
+import { describeInvalid } from "../library/signatures.ts";
+import { mapFields } from "../runtime/data.ts";
+import type { AnswerSchema, EffectRequest, FieldType } from "../types.ts";
+
+const StepFailure = z.strictObject({
+  code: z.string().default("L4000"),
+  kind: z.string().default("handler-fault"),
+  message: z.string(),
+});
+
+const Answer = z
+  .strictObject({
+    result: z.custom<Json>().optional(),
+    error: z.preprocess((error) => (typeof error === "string" ? { message: error } : error), StepFailure).optional(),
+    after: Duration.optional(),
+  })
+  .refine(({ result, error }) => result === undefined || error === undefined, "expected result or error, not both");
+export type Answer = z.infer<typeof Answer>;
+
+/** Answers by step key, name or kind. They are used in order, and the last one repeats. */
+export type Script = ReadonlyMap<string, readonly Answer[]>;
+
+const EXAMPLE = 'write it like {"review": [{"result": {"approved": false}, "after": "5m"}, {"error": "no quota"}]}';
+
+export function parseScript(json: unknown): Script {
+  if (!isObject(json)) throw badRequest("the script is not a JSON object", EXAMPLE);
+  const script = new Map<string, Answer[]>();
+  for (const [step, answers] of Object.entries(json)) {
+    const parsed = z
+      .array(Answer)
+      .min(1)
+      .safeParse(Array.isArray(answers) ? answers : [answers]);
+    if (!parsed.success) throw badRequest(describeInvalid(`script entry ${step}`, parsed.error), EXAMPLE);
+    script.set(step, parsed.data);
+  }
+  return script;
+}
+
+const PLACEHOLDERS: Readonly<Record<FieldType, Json>> = {
+  string: "text",
+  number: 1,
+  boolean: true,
+  array: [],
+  record: {},
+  null: null,
+};
+const fill = (schema: AnswerSchema): Json => mapFields(schema, (type) => PLACEHOLDERS[type]);
+
+/** Returns a successful answer of the right shape, or undefined for an effect that needs no script. */
+export function placeholder(request: EffectRequest): Json | undefined {
+  switch (request.kind) {
+    case "turn":
+      return { status: "done", note: "text" };
+    case "ask":
+      return fill(request.input.schema);
+    case "checkpoint":
+      return fill(request.input.schema ?? { approved: "boolean" });
+    case "wait":
+      return { from: "someone", text: "text" };
+    case "call":
+      return {};
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,151 @@
+/** A host with scripted answers, a journal in memory, and a clock that jumps to the next answer when the run waits. */
+import type { Json } from "../../protocol/base/canonical.ts";
+import { isObject } from "../../protocol/base/json.ts";
+import { type Completion, failure, schemaMismatch } from "../engine/outcomes.ts";
+import { nextMacrotask } from "../runtime/eventual.ts";
+import type { EffectInputs, EffectOutcome, EffectRequest, Execution, Host, JournalEntry, RunResult } from "../types.ts";
+import { type Answer, type Script, placeholder } from "./script.ts";
+
+type Timed = Completion & { readonly endedAt: number };
+type Timer = { readonly outcome: Timed; readonly fire: (outcome: Timed) => void };
+type Permits = { turns: number; readonly until: number };
+
+export class Simulator implements Host {
+  readonly journal: JournalEntry[] = [];
+  /** How often each entry of the script has been used. */
+  readonly uses = new Map<string, number>();
+  /** The first effect that had no answer. */
+  unscripted: EffectRequest | undefined;
+  time: number;
+  readonly #script: Script;
+  readonly #usePlaceholders: boolean;
+  /** Outcomes by request id, so that a resumed effect gets the same one. */
+  readonly #outcomes = new Map<string, Timed>();
+  readonly #timers = new Map<string, Timer>();
+  readonly #agents = new Map<string, Permits>();
+
+  constructor(script: Script, startedAt: number, usePlaceholders = false) {
+    this.#script = script;
+    this.time = startedAt;
+    this.#usePlaceholders = usePlaceholders;
+  }
+
+  now(): number {
+    return this.time;
+  }
+
+  append(entry: JournalEntry): Promise<void> {
+    this.journal.push(entry);
+    return Promise.resolve();
+  }
+
+  perform(request: EffectRequest): Promise<EffectOutcome> {
+    const outcome = this.#outcomes.get(request.requestId) ?? this.#decide(request);
+    if (outcome === undefined) {
+      this.unscripted ??= request;
+      return Promise.resolve({ status: "refused", reason: "the script has no answer" });
+    }
+    this.#outcomes.set(request.requestId, outcome);
+    return new Promise((fire) => this.#timers.set(request.requestId, { outcome, fire }));
+  }
+
+  cancel({ requestId }: EffectRequest): Promise<EffectOutcome | undefined> {
+    this.#timers.delete(requestId);
+    const outcome = this.#outcomes.get(requestId);
+    return Promise.resolve(outcome && outcome.endedAt <= this.time ? outcome : undefined);
+  }
+
+  /** Advances the clock until the execution ends. */
+  async drive(execution: Execution): Promise<RunResult> {
+    let result: RunResult | undefined;
+    void execution.result.then((ended) => (result = ended));
+    while (result === undefined) {
+      await nextMacrotask();
+      if (execution.waiting()) this.#fireNextTimers();
+    }
+    this.#timers.clear();
+    return result;
+  }
+
+  #fireNextTimers(): void {
+    let next = Infinity;
+    for (const { outcome } of this.#timers.values()) next = Math.min(next, outcome.endedAt);
+    if (next !== Infinity) this.time = Math.max(this.time, next);
+    for (const [id, { outcome, fire }] of this.#timers) {
+      if (outcome.endedAt > next) continue;
+      this.#timers.delete(id);
+      fire(outcome);
+    }
+  }
+
+  #decide(request: EffectRequest): Timed | undefined {
+    const { startedAt, dueAt = Infinity } = request;
+    if (request.kind === "sleep") return { status: "ok", result: null, endedAt: dueAt };
+    if (!this.#usePermit(request)) return { ...failure("L4001"), endedAt: startedAt };
+    const answer = this.#nextAnswer(request);
+    if (answer === undefined) return undefined;
+    const endedAt = startedAt + (answer.after ?? 0);
+    if (endedAt > dueAt) return { ...timedOut(request, dueAt), endedAt: dueAt };
+    if (answer.error) return { status: "failed", error: answer.error, endedAt };
+    const { result = placeholder(request) ?? null } = answer;
+    const mismatch =
+      request.kind === "checkpoint" && request.input.schema && schemaMismatch(request.input.schema, result);
+    if (mismatch)
+      return { ...failure("L6001", `the scripted answer to ${request.name} is invalid: ${mismatch}`), endedAt };
+    return { status: "ok", result: this.#resultOf(request, result, endedAt), endedAt };
+  }
+
+  #usePermit(request: EffectRequest): boolean {
+    const permits =
+      request.kind === "turn" || request.kind === "ask" ? this.#agents.get(request.input.agent) : undefined;
+    if (permits === undefined) return true;
+    permits.turns -= 1;
+    return permits.turns >= 0 && request.startedAt <= permits.until;
+  }
+
+  #nextAnswer(request: EffectRequest): Answer | undefined {
+    for (const label of [request.key, request.name, request.kind]) {
+      const answers = this.#script.get(label);
+      if (answers === undefined) continue;
+      const used = this.uses.get(label) ?? 0;
+      this.uses.set(label, used + 1);
+      return answers[Math.min(used, answers.length - 1)];
+    }
+    return this.#usePlaceholders || placeholder(request) === undefined ? {} : undefined;
+  }
+
+  /** Completes a scripted answer with the fields that a real host adds. */
+  #resultOf(request: EffectRequest, answer: Json, at: number): Json {
+    switch (request.kind) {
+      case "spawn":
+        return this.#spawn(request.input, at);
+      case "turn":
+        return { status: "done", ...(isObject(answer) ? answer : { note: answer }), at };
+      case "checkpoint":
+        return { status: "resolved", value: answer, by: "simulation", at };
+      case "wait":
+        return isObject(answer) ? { ...answer, at } : answer;
+      case "conclave":
+        return { channel: request.input.channel ?? `conclave.${request.name}` };
+      case "post":
+        return { id: request.requestId };
+      default:
+        return answer;
+    }
+  }
+
+  #spawn({ persona, worktree, role, permits }: EffectInputs["spawn"], at: number): Json {
+    const agent = `${persona}-${this.#agents.size + 1}`;
+    this.#agents.set(agent, { turns: permits?.turns ?? Infinity, until: at + (permits?.wallClock ?? Infinity) });
+    return { agent, persona, ...(worktree && { worktree }), ...(role && { role }) };
+  }
+}
+
+function timedOut({ kind, name }: EffectRequest, at: number): Completion {
+  if (kind === "wait") return { status: "ok", result: null };
+  if (kind === "checkpoint") return { status: "ok", result: { status: "expired", at } };
+  const message = `the step ${name} missed its deadline`;
+  return kind === "call"
+    ? { status: "failed", error: { code: "L4000", kind: "deadline-exceeded", message } }
+    : failure("L4003", message);
+}

@@ -1,0 +1,155 @@
+/** Checks the literal arguments of steps and events before the run (L3xxx). The engine checks computed ones. */
+import type * as ast from "acorn";
+import {
+  DESCRIPTOR_SIGNATURES,
+  type Field,
+  STEP_SIGNATURES,
+  type Signature,
+  describeInvalid,
+  describeUnknown,
+  fieldCode,
+  isBranchKey,
+} from "../library/signatures.ts";
+import { type Node, type Report, childrenOf, isFunction, keyName } from "./tree.ts";
+
+const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRIPTOR_SIGNATURES }));
+
+export const isStep = (name: string | undefined): boolean => name !== undefined && Object.hasOwn(STEP_SIGNATURES, name);
+
+function propertiesOf(node: Node | undefined): [string, Node][] {
+  if (node?.type !== "ObjectExpression") return [];
+  return node.properties.filter((item) => item.type === "Property").map((item) => [keyName(item) ?? "", item.value]);
+}
+
+/** Returns the elements or field values of a literal. */
+function membersOf(node: Node | undefined): Node[] {
+  return node?.type === "ArrayExpression" ? childrenOf(node) : propertiesOf(node).map(([, value]) => value);
+}
+
+const optionOf = (options: Node | undefined, name: string): Node | undefined =>
+  new Map(propertiesOf(options)).get(name);
+
+/** Whether all the keys of an options argument are visible in the source. */
+const hasKnownKeys = (node: Node | undefined): boolean =>
+  node === undefined || (node.type === "ObjectExpression" && node.properties.every(({ type }) => type === "Property"));
+
+/** Returns the value of a literal, or undefined if any part of it is computed. */
+function literalValue(node: Node | undefined): unknown {
+  if (node?.type === "Literal") return node.value;
+  if (node?.type === "TemplateLiteral" && node.expressions.length === 0) return node.quasis[0]?.value.cooked;
+  const members = membersOf(node).map(literalValue);
+  if (node === undefined || members.includes(undefined)) return undefined;
+  if (node.type === "ArrayExpression") return members;
+  return hasKnownKeys(node)
+    ? Object.fromEntries(propertiesOf(node).map(([key], index) => [key, members[index]]))
+    : undefined;
+}
+
+/** Returns the arguments that run as branches, and so cannot change anything outside themselves. */
+export function branchesOf(name: string, { arguments: args }: ast.CallExpression): Node[] {
+  if (name === "parallel" || name === "race") return membersOf(args[0]);
+  if (name === "fanOut") return args.slice(1, 2);
+  return name === "waitUntil" ? [...args.slice(0, 1), ...membersOf(args[1])] : [];
+}
+
+export function checkCall(name: string, call: ast.CallExpression, report: Report): void {
+  const [first, second, third] = call.arguments;
+  if (name === "sort" && isFunction(second) && second.params.length > 1) {
+    report(
+      "L4016",
+      second,
+      "`sort` takes a key function, not a comparator",
+      "write `sort(list, (item) => item.field)`",
+    );
+  }
+  const signature = SIGNATURES.get(name);
+  if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
+  checkArguments(name, signature, call, report);
+  if (name === "parallel" || name === "race") checkBranches(first, report);
+  if (name === "fanOut") checkFanOut(call, report);
+  if (name === "checkpoint" && third && hasKnownKeys(third)) {
+    const onExpiry = optionOf(third, "onExpiry");
+    const policy = onExpiry ? literalValue(onExpiry) : "fail";
+    if (policy !== undefined && (policy === "escalate") !== (optionOf(third, "to") !== undefined))
+      report("L3044", third);
+  }
+}
+
+function checkArguments(name: string, signature: Signature, call: ast.CallExpression, report: Report): void {
+  const checkField = (key: string, field: Field, node: Node | undefined): void => {
+    const code = fieldCode(signature, key, field, node === undefined);
+    if (node === undefined) return report(code, call, `${name} needs \`${key}\``);
+    const value = literalValue(node);
+    if (field.schema === undefined) {
+      const isData = value !== undefined || node.type === "AwaitExpression";
+      if (field.code && isData) report(code, node, `\`${key}\` must be a function`);
+    } else if (value !== undefined) {
+      const { error } = field.schema.safeParse(value);
+      if (error) report(code, node, describeInvalid(key, error));
+    } else if (key === "name" && field.required) report("L3013", node);
+    else checkData(node, report);
+  };
+  signature.params.forEach(([key, field], index) => checkField(key, field, call.arguments[index]));
+  const options = call.arguments[signature.params.length];
+  if (options?.type === "Literal" || options?.type === "TemplateLiteral") {
+    return report("L3011", options, `the options of ${name} must be a record`);
+  }
+  for (const [key, node] of propertiesOf(options)) {
+    const field = signature.options.get(key);
+    if (field) checkField(key, field, node);
+    else report("L3011", node, describeUnknown(key, signature), "correct or remove the option");
+  }
+  for (const [key, field] of signature.options) {
+    if (!field.required || optionOf(options, key)) continue;
+    if (hasKnownKeys(options)) checkField(key, field, undefined);
+    else if (key === "name") report("L3013", options ?? call);
+  }
+}
+
+function checkData(node: Node, report: Report): void {
+  if (isFunction(node)) report("L3042", node);
+  for (const member of membersOf(node)) {
+    if (member.type === "Identifier" && ["undefined", "NaN", "Infinity"].includes(member.name)) {
+      report("L3041", member, `${member.name} is not JSON`);
+    }
+    checkData(member, report);
+  }
+}
+
+function checkBranches(branches: Node | undefined, report: Report): void {
+  if (branches?.type === "ArrayExpression") report("L3023", branches);
+  checkKeys(propertiesOf(branches), report);
+  const used = new Set<unknown>();
+  for (const branch of membersOf(branches)) {
+    const worktrees = worktreesIn(branch);
+    for (const node of worktrees) if (used.has(literalValue(node))) report("L3022", node);
+    for (const node of worktrees) used.add(literalValue(node));
+  }
+}
+
+function checkKeys(keys: readonly [string, Node][], report: Report): void {
+  const seen = new Set<string>();
+  for (const [key, node] of keys) {
+    if (seen.has(key)) report("L3024", node, `two branches have the key "${key}"`);
+    if (!isBranchKey(key)) report("L3025", node, `"${key}" is not a valid branch key`);
+    seen.add(key);
+  }
+}
+
+function checkFanOut({ arguments: [items, body, options] }: ast.CallExpression, report: Report): void {
+  if (body && literalValue(optionOf(options, "concurrency")) !== 1) {
+    for (const node of worktreesIn(body)) report("L3022", node);
+  }
+  if (!hasKnownKeys(options) || optionOf(options, "key")) return;
+  const keyless = membersOf(items).find(
+    (item) => item.type === "ArrayExpression" || (hasKnownKeys(item) && !optionOf(item, "id")),
+  );
+  if (keyless) report("L3021", keyless);
+}
+
+/** Returns the literal `worktree` options of the spawns within a node. */
+function worktreesIn(node: Node): Node[] {
+  const isSpawn = node.type === "CallExpression" && node.callee.type === "Identifier" && node.callee.name === "spawn";
+  const worktree = isSpawn ? optionOf(node.arguments[1], "worktree") : undefined;
+  return worktree?.type === "Literal" ? [worktree] : childrenOf(node).flatMap(worktreesIn);
+}
