@@ -8,7 +8,7 @@ import { RequestFault } from "../../shared/trust/callout.ts";
 import { DEV_ISSUER_NOTICE } from "./dev-issuer.ts";
 import type { Rate } from "../../shared/serve/token-buckets.ts";
 import { DEFAULT_LIMIT_SIZES, type LimitSizes } from "./edge/connect-limits.ts";
-import type { TlsEvent } from "./edge/face-tls.ts";
+import type { TlsEvent } from "../../shared/service/http/tls.ts";
 import { idpSettings } from "./idp-settings.ts";
 import { operatorFaces } from "./operator-face.ts";
 import type { EdgeSettings } from "./open-edge.ts";

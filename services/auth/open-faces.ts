@@ -21,7 +21,7 @@ import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
 import { type ExchangeEvent, createExchange } from "./edge/exchange.ts";
 import { facePath, newCapability, removeFaceFile, writeFaceFile } from "./edge/face-file.ts";
-import type { TlsEvent } from "./edge/face-tls.ts";
+import type { TlsEvent } from "../../shared/service/http/tls.ts";
 import { type FaceEvent, type FaceOptions, type FaceRoute, type OpenFace, startFace } from "./edge/http.ts";
 import {
   type DmReaderVerifier,

@@ -11,7 +11,8 @@ import { list } from "../../shared/daemon/settings.ts";
 import { EVERY_SPACE } from "../../shared/service/spaces.ts";
 import { badRequest } from "../../shared/protocol/base/errors.ts";
 import { SPACE_TOKEN } from "../../shared/protocol/base/grammar.ts";
-import { TLS_SETTING, type TlsFiles } from "./edge/face-tls.ts";
+import type { TlsFiles } from "../../shared/service/http/tls.ts";
+import { TLS_SETTING } from "./edge/face-tls.ts";
 
 export const FACE_SETTING = {
   port: "COTAL_AUTH_FACE_PORT",

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { readFileSync } from "node:fs";
 import { randomBytes } from "node:crypto";
 import { DEFAULT_MAX_EXCHANGES } from "../../services/auth/edge/exchange.ts";
-import type { TlsEvent } from "../../services/auth/edge/face-tls.ts";
+import type { TlsEvent } from "../../shared/service/http/tls.ts";
 import { DEFAULT_PROBES } from "../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "../../services/auth/edge/selection-windows.ts";
 import { type FaceSettings, openFaces } from "../../services/auth/open-faces.ts";

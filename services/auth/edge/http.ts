@@ -18,8 +18,9 @@ import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { ExchangeHeader } from "../../../shared/protocol/api/exchange-shapes.ts";
 import { Face } from "../../../shared/protocol/endpoint/views.ts";
 import type { BearerKey } from "../../../shared/trust/bearer.ts";
-import { type FaceServer, faceServer } from "./face-server.ts";
-import type { TlsEvent, TlsFiles } from "./face-tls.ts";
+import { type HttpServer, httpServer } from "../../../shared/service/http/server.ts";
+import type { TlsEvent, TlsFiles } from "../../../shared/service/http/tls.ts";
+import { TLS_SETTING } from "./face-tls.ts";
 import {
   MAX_BODY_BYTES,
   NO_CAPABILITY,
@@ -122,9 +123,9 @@ function buildApp(
   tls: TlsFiles | undefined,
 ): { readonly app: FastifyInstance; readonly forceClose: () => void } {
   const { proxies, onTls } = kind.face === Face.Public ? kind : { proxies: [], onTls: () => undefined };
-  let listener: FaceServer | undefined;
+  let listener: HttpServer | undefined;
   const app = fastify({
-    serverFactory: (handle) => (listener = faceServer(handle as RequestListener, tls, onTls)).server,
+    serverFactory: (handle) => (listener = httpServer(handle as RequestListener, tls, TLS_SETTING, onTls)).server,
     logger: false,
     bodyLimit: MAX_BODY_BYTES,
     forceCloseConnections: true,
