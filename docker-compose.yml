@@ -3,6 +3,7 @@
 #   trust, spaces   run once at each `up`, to create keys and renew credentials
 #   broker          one nats-server; deploy/cluster.yml adds two more
 #   provisioner, auth-plane, auth-edge, delivery   the daemons, each with only its own keys
+#   serving         the gateway for durable commands over HTTP
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
 name: cotal
@@ -99,6 +100,7 @@ services:
       - keys-provisioner:/keys/provisioner
       - keys-auth:/keys/auth
       - keys-delivery:/keys/delivery
+      - keys-serving:/keys/serving
       - desk:/desk
     depends_on:
       broker: { condition: service_healthy }
@@ -153,6 +155,23 @@ services:
     volumes: ["keys-delivery:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 
+  serving:
+    <<: *daemon
+    command: [node, --max-semi-space-size=4, services/serving/main.ts]
+    environment:
+      <<: *space
+      COTAL_SERVING_KEYS: /keys/{space}
+      COTAL_SERVING_LISTEN: 0.0.0.0
+      COTAL_SERVING_PLAIN: "true"
+      COTAL_SERVING_HOSTS: 127.0.0.1,localhost,serving
+      COTAL_SERVING_URL: ${COTAL_SERVING_URL:-}
+      COTAL_SERVING_MAX_INPUTS: ${COTAL_SERVING_MAX_INPUTS:-}
+    networks: [plane, outside]
+    # Plain HTTP, so it stays on 127.0.0.1. For other machines, add a proxy that terminates TLS.
+    ports: ["127.0.0.1:${COTAL_SERVING_PORTS:-7580-7589}:7580"]
+    volumes: ["keys-serving:/keys:ro,nocopy"]
+    deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
+
   prometheus:
     image: prom/prometheus:latest
     command:
@@ -201,5 +220,6 @@ volumes:
   keys-provisioner:
   keys-auth:
   keys-delivery:
+  keys-serving:
   desk:
   prometheus:

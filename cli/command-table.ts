@@ -145,6 +145,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       summary: "Assign endpoint names to owners",
       load: async () => (await import("./commands/endpoint.ts")).registerEndpoint,
     },
+    {
+      name: "serving",
+      summary: "Accept and send durable commands over HTTP",
+      load: async () => (await import("./commands/serving.ts")).registerServing,
+    },
   ],
   "Approve requests": [
     {

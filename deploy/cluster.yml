@@ -52,6 +52,10 @@ services:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }
 
+  serving:
+    environment: { COTAL_SERVERS: *servers }
+    deploy: { replicas: 2 }
+
 volumes:
   broker-2-data:
   broker-3-data:

@@ -24,6 +24,7 @@ tests:
       - { series: 'up{job="provisioner", instance="a"}', values: "1x12" }
       - { series: 'up{job="auth-plane", instance="a"}', values: "1x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
+      - { series: 'up{job="serving", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 45s
         alertname: CotalDaemonMissing
@@ -39,9 +40,34 @@ tests:
       - { series: 'up{job="auth-plane", instance="a"}', values: "1x12" }
       - { series: 'up{job="auth-edge", instance="a"}', values: "0x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
+      - { series: 'up{job="serving", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing
+
+  - name: CotalServingStalled
+    interval: 15s
+    input_series:
+      - { series: 'cotal_serving_backlog_seconds{space="main"}', values: "61x4" }
+      - { series: 'cotal_serving_backlog_seconds{space="lab"}', values: "59x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalServingStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main }
+            exp_annotations: { summary: A Serving service in main is not handling its inputs }
+
+  - name: CotalServingStorage
+    interval: 15s
+    input_series:
+      - { series: 'cotal_serving_storage_ratio{space="main"}', values: "0.91x4" }
+      - { series: 'cotal_serving_storage_ratio{space="lab"}', values: "0.89x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalServingStorage
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: A Serving service in main is close to its storage quota }
 
   - name: CotalCheckFailing
     interval: 15s

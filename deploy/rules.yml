@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}" }
       - alert: CotalDaemonMissing
-        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"})
+        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="serving"})
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "No {{ $labels.job }} instance is running" }
@@ -95,12 +95,20 @@ groups:
         expr: min by (space) (cotal_auth_certificate_end_seconds) - time() < 14 * 86400
         labels: { severity: warning }
         annotations: { summary: "The public exchange's certificate for {{ $labels.space }} expires within 14 days" }
+      - alert: CotalServingStalled
+        expr: max by (space) (cotal_serving_backlog_seconds) > 60
+        labels: { severity: critical }
+        annotations: { summary: "A Serving service in {{ $labels.space }} is not handling its inputs" }
+      - alert: CotalServingStorage
+        expr: max by (space) (cotal_serving_storage_ratio) > 0.9
+        labels: { severity: warning }
+        annotations: { summary: "A Serving service in {{ $labels.space }} is close to its storage quota" }
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }
         annotations: { summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting" }
       - alert: CotalMemory
-        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery"} > 350 * 1024 * 1024
+        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|serving"} > 350 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit" }

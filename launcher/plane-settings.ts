@@ -55,6 +55,7 @@ export function daemonEnv(
     COTAL_SPACES: "*",
     [daemonVariable(name, "KEYS")]: trustPaths(state).keys(name, "{space}"),
   };
+  if (name === "serving") return { ...env, COTAL_SERVING_PORT_FILE: planePaths(state).servingPort };
   if (name !== "auth") return env;
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.
   return {

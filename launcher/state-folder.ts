@@ -37,6 +37,7 @@ export function planePaths(state: string) {
   return {
     run: join(state, "run"),
     record: join(state, "run", "plane.json"),
+    servingPort: join(state, "run", "serving.port"),
     logs: join(state, "logs"),
     log,
     /** Holds the token exchange's URL and its access secret, which changes at each start. */

@@ -53,6 +53,13 @@ export type Rail = {
     args: object,
     replySchema: S,
   ) => Promise<z.infer<S>>;
+  /** Calls a command of any built-in endpoint and validates the reply. */
+  readonly askBuiltin: <S extends z.ZodType>(
+    endpoint: EndpointName,
+    command: string,
+    args: object,
+    replySchema: S,
+  ) => Promise<z.infer<S>>;
   /** Calls any endpoint using its published contract. */
   readonly endpoints: EndpointClient;
   readonly close: () => Promise<void>;
@@ -139,6 +146,7 @@ async function openRail(target: Target, credentials: Credentials): Promise<Rail>
     askAuth: (command, args, replySchema, deadlineMs) =>
       callAndParse(EndpointName.Auth, command, args, replySchema, deadlineMs),
     askDelivery: (command, args, replySchema) => callAndParse(EndpointName.Delivery, command, args, replySchema),
+    askBuiltin: callAndParse,
     close: () => connection.drain(2000),
   };
 }

@@ -23,6 +23,7 @@ import { readLogin } from "../auth/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
 import { exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
+import { servingFindings } from "./serving.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -37,6 +38,7 @@ const BINARY: Check = { name: "broker binary", run: checkBinary };
 const PROCESSES: Check = { name: "daemons", run: checkProcesses };
 const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
+const SERVING: Check = { name: "serving", run: (at) => withRail(at, operatorCredentials(at), servingFindings) };
 const LIFECYCLES: Check = {
   name: "lifecycles",
   run: (at) => withRail(at, operatorCredentials(at), frozenGateFindings),
@@ -56,6 +58,7 @@ export async function diagnose(target: Target, local: boolean, credentials?: Cre
     ...(isUserSpace(target) ? [signIn] : []),
     ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES] : []),
     space,
+    ...(!isOpen && credentials === undefined ? [SERVING] : []),
   ];
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target)));
   const unique = deduplicate(results.flat());

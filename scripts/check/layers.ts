@@ -49,6 +49,7 @@ const MODULES: readonly Module[] = [
   { path: "shared/serve", layer: 3 },
   { path: "shared/backup", layer: 4 },
   { path: "shared/endpoint", layer: 4 },
+  { path: "shared/serving", layer: 4 },
   { path: "shared/mcp", layer: 4 },
   {
     // Process concerns only: this module must not depend on subjects or permission profiles.

@@ -8,6 +8,7 @@ import { generateMetrics } from "./metrics.ts";
 import { generateProtocol } from "./protocol.ts";
 import { generateSdk } from "./sdk.ts";
 import { SCHEMA_FOLDER, generateSchemas } from "./schemas.ts";
+import { generateServing } from "./serving.ts";
 
 export const GENERATORS: Readonly<Record<string, Generator>> = {
   schemas: { make: generateSchemas, folder: SCHEMA_FOLDER },
@@ -17,5 +18,6 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   errors: { make: generateErrors },
   metrics: { make: generateMetrics },
   protocol: { make: generateProtocol },
+  serving: { make: generateServing },
   sdk: { make: generateSdk },
 };

@@ -9,6 +9,7 @@ const ENTRY_POINTS = {
   cotal: "shared/client/index.ts",
   "cotal/endpoint": "shared/endpoint/index.ts",
   "cotal/runs": "shared/client/runs/index.ts",
+  "cotal/serving": "shared/serving/index.ts",
   "cotal/signed-in": "cli/signed-in.ts",
 };
 

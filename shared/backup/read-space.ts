@@ -48,6 +48,7 @@ import {
 import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
+import { SERVING_FILE, servingLines } from "./serving.ts";
 
 export type BackupOptions = {
   readonly nc: NatsConnection;
@@ -75,6 +76,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     onPart?.(name, file.lines);
     return file;
   };
+  await write(SERVING_FILE, servingLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));

@@ -49,6 +49,7 @@ import { readLines } from "./lines.ts";
 import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "./plan.ts";
 import { verifyRestore } from "./verify.ts";
+import { restoreServing } from "./serving.ts";
 
 export type RestoreOptions = {
   readonly nc: NatsConnection;
@@ -101,6 +102,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
     written[part] = lines.written();
     onStep(part, written[part].count);
   }
+  await restoreServing(nc, folder, manifest, specs);
   await ensureStreams(nc, specs);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);

@@ -139,7 +139,7 @@ async function setLimit(nc: NatsConnection, stream: string, { maxAge, maxPerSubj
   if (!isSame) await setHistoryLimits(nc, stream, wanted);
 }
 
-function verificationFailed(reason: string): CotalError {
+export function verificationFailed(reason: string): CotalError {
   return new CotalError(ErrorCode.FailedPrecondition, `the restore failed verification: ${reason}`, {
     outcome: Outcome.NotExecuted,
     next: "the space is not being served; stop anything else that writes to this broker, then restore again",

@@ -33,6 +33,9 @@ export function backupReaderRows(scope: HolderScope): Row[] {
       pub(store, jsApi.streamInfo(stream), "read stream state"),
       pub(store, jsApi.messageGet(stream), "read every message from the leader"),
     ]),
+    ...[jsApi.streamInfo, jsApi.messageGet].map((api) =>
+      pub(store, api(spaceNames(scope.space).srv), "read serving data"),
+    ),
     ...messageStreams.map((stream) => pub(store, jsApi.consumerList(stream), "read consumer positions")),
   ];
 }
@@ -63,6 +66,9 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
       pub(store, jsApi.consumerInfo(stream, "*"), "restore durable consumers"),
       pub(store, jsApi.consumerList(stream), "restore durable consumers"),
     ]),
+    ...[subjects.srvAll, jsApi.streamPurge(streams.srv), jsApi.messageGet(streams.srv)].map((subject) =>
+      pub(store, subject, "restore serving data"),
+    ),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
     ...stateRecordRows(scope.space),
     ...LEDGER_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "restore ledger rows")),

@@ -40,6 +40,7 @@ import {
   SERVE_COMMANDS,
 } from "./commands.ts";
 import { runOperatorRows } from "./run-grants.ts";
+import { ServingCommand } from "./serving-commands.ts";
 
 export type { HolderScope };
 
@@ -212,6 +213,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, OPERATOR_COMMANDS, "administer the space"),
     ...commandRows(scope, OPERATOR_READS, "operator, mediated reads", EndpointName.Delivery),
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
+    ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),
     ...runOperatorRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),

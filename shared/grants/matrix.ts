@@ -59,6 +59,7 @@ import {
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows } from "./state-profile.ts";
 import { runJournalRows, runPrunerRows, workflowRows } from "./workflow-profiles.ts";
+import { type ApplicationScope, servingCallerRows, servingRows } from "./serving-profiles.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -292,6 +293,20 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
     rows: runPrunerRows,
+  }),
+  serving: built<ServeScope>({
+    summary: "stores commands sent over HTTP and checks callers in the ledger",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: servingRows,
+  }),
+  "serving-caller": built<ApplicationScope>({
+    summary: "delivers commands sent over HTTP to one application",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: servingCallerRows,
   }),
   "daemon-entrant": built<HolderScope>({
     summary: "asks the ledger's writer to record a starting daemon's credentials",

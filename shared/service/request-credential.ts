@@ -18,7 +18,9 @@ import { waitFor } from "./wait.ts";
 
 const DEADLINE_MS = 5_000;
 
-type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch">;
+type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch"> & {
+  readonly endpoint?: string;
+};
 
 export function createRequester(scope: SpaceScope) {
   const { space, users, lifeSeconds } = scope;

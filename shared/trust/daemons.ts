@@ -47,6 +47,14 @@ const TABLE = {
     semiSpaceMib: 4,
     containers: ["delivery"],
   },
+  serving: {
+    title: "serving gateway",
+    purpose: "durable commands over HTTP",
+    modes: ["user", "static"],
+    semiSpaceMib: 4,
+    containers: ["serving"],
+    issuedProfiles: ["serving", "serving-caller"],
+  },
 } as const satisfies Record<string, DaemonSpec>;
 
 /** Also names the daemon's folder in `services/`, its actor, its key folder and its metrics. */

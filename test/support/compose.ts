@@ -90,6 +90,7 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
     // Any free port for each instance.
     COTAL_FACE_PORTS: "0",
+    COTAL_SERVING_PORTS: "0",
     COTAL_EXCHANGE_PUBLISH: "127.0.0.1:0",
     ...settings,
   };

@@ -115,10 +115,13 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "backup-reader":
     case "space-restorer":
       return daemon(profile, lab);
+    case "serving-caller":
+      return daemon(profile, { ...lab, endpoint: ECHO });
     case "ledger-scanner":
       return daemon(profile, { ...lab, scans: "records" });
     case "provisioner-desk":
     case "auth-server":
+    case "serving":
     case "delivery":
     case "delivery-reader":
       return daemon(profile, { ...lab, instanceId: lab.holder.uid, epoch: EPOCH });

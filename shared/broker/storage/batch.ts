@@ -2,7 +2,7 @@
  * Atomic batch publishing: all messages are stored, or none.
  *
  * The headers are written here because the nats.js batch helper silently drops expected sequences ("expectations").
- * Only the DLV stream, where fan-out stores each member's copies, allows batches, because clients cannot write to it.
+ * Only streams that clients cannot write to allow batches.
  *
  * Invariants
  * 1. A batch has at most 1,000 messages and one expectation per subject. The broker rejects more.

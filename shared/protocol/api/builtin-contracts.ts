@@ -12,12 +12,14 @@ import { PROVISIONER_CLUSTER } from "./provisioner-contract.ts";
 import { READS_CLUSTER } from "./reads-contract.ts";
 import { STATE_CLUSTER } from "./state-contract.ts";
 import { WORKFLOW_CLUSTER } from "../run/contract.ts";
+import { SERVING_CLUSTER } from "../serving/contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER],
   [EndpointName.Auth]: [AUTH_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
+  [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;
 
 /** A built-in endpoint that has a contract. */

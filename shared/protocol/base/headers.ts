@@ -19,6 +19,8 @@ export const Header = {
   KvOperation: "KV-Operation",
   MarkerReason: "Nats-Marker-Reason",
   PendingMessages: "Nats-Pending-Messages",
+  /** A push consumer's heartbeat: how many messages it has delivered. */
+  LastConsumer: "Nats-Last-Consumer",
   /** Direct get replies: the message's origin, and how much of the batch remains. */
   StoredStream: "Nats-Stream",
   StoredSubject: "Nats-Subject",

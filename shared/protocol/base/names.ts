@@ -32,6 +32,7 @@ export function spaceNames(space: string) {
     epw: `EPW_${space}`,
     epc: `EPC_${space}`,
     wfj: `WFJ_${space}`,
+    srv: `SRV_${space}`, // Commands sent over HTTP, and their outcomes.
     bucket: {
       presence: `cotal_presence_${space}`,
       channels: `cotal_channels_${space}`, // Channel and space settings.

@@ -143,6 +143,7 @@ export function spaceSubjects(space: string) {
     eptArmed: `${prefix}.ept.*.*.*.*.armed`,
     eptFire: `${prefix}.ept.*.*.*.*.fire`,
     wfjAll: `${prefix}.wfj.*`,
+    srvAll: `${prefix}.srv.>`,
     ep: `${prefix}.ep`,
   } as const;
 }

@@ -40,7 +40,7 @@ const COMMANDS = [
 /** What it reads of the store by key and page. */
 const READS = ["acl", "members", "channels", "presence", "leases", "membership"];
 
-const servedBy = ({ space: s, uid }: Who, endpoint: string, command: string): Line[] => [
+export const servedBy = ({ space: s, uid }: Who, endpoint: string, command: string): Line[] => [
   { op: "sub", subject: `cotal.${s}.ep.one.${endpoint}.${command}.>`, queue: endpoint },
   { op: "sub", subject: `cotal.${s}.ep.v1.one.${endpoint}.${command}.>`, queue: endpoint },
   ...sub(`cotal.${s}.ep.all.${endpoint}.${command}.>`, `cotal.${s}.ep.v1.all.${endpoint}.${command}.>`),

@@ -6,6 +6,7 @@ const ROWS = ["channels", "members", "acl", "auth", "records"];
 
 const readOf = (s: string): string[] => [
   ...CONTENT.map((name) => `${name}_${s}`),
+  `SRV_${s}`,
   ...ROWS.map((name) => `KV_cotal_${name}_${s}`),
 ];
 
@@ -49,6 +50,7 @@ export function spaceRestorer(who: Who): Expected[] {
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
         ...pub("$SYS.REQ.ACCOUNT.PING.CONNZ"),
+        ...pub(`cotal.${s}.srv.>`, `$JS.API.STREAM.PURGE.SRV_${s}`),
         ...pub(
           ...allStreams(s).flatMap((stream) =>
             ["DELETE", "CREATE", "INFO"].map((verb) => `$JS.API.STREAM.${verb}.${stream}`),

@@ -48,7 +48,22 @@ export const caller = ({ owner, actor, uid }: Person): string => `${owner}.${act
 export const NONCE = "nnnnnnnnnnnnnnnnnnnnnnnnnn";
 
 /** A space's streams, including those behind its buckets (§8). */
-export const STREAMS = ["CHAT", "DM", "TASK", "DLV", "EPJ", "EPF", "EPE", "EPR", "EPT_REQ", "EPT", "EPW", "EPC", "WFJ"];
+export const STREAMS = [
+  "CHAT",
+  "DM",
+  "TASK",
+  "DLV",
+  "EPJ",
+  "EPF",
+  "EPE",
+  "EPR",
+  "EPT_REQ",
+  "EPT",
+  "EPW",
+  "EPC",
+  "WFJ",
+  "SRV",
+];
 export const BUCKETS = [
   "presence",
   "channels",
@@ -195,7 +210,7 @@ export function untrustedMustNot(who: Who): Line[] {
     ),
     // Every rail of the journal, fact, timer and work planes.
     ...pub(
-      ...["epj", "epf", "epe", "epr", "epw", "epc", "wfj", "dlv", "dlvpos", "ctl", "trace"].map(
+      ...["epj", "epf", "epe", "epr", "epw", "epc", "wfj", "srv", "dlv", "dlvpos", "ctl", "trace"].map(
         (rail) => `cotal.${s}.${rail}.x`,
       ),
     ),

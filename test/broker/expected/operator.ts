@@ -14,6 +14,7 @@ import {
   untrustedMustNot,
 } from "./kit.ts";
 import { publishesNothing } from "./observer.ts";
+import { SERVING_COMMANDS } from "./serving.ts";
 
 export function operator(who: Who): Expected[] {
   const { space: s } = who;
@@ -34,6 +35,7 @@ export function operator(who: Who): Expected[] {
           "channel-purge",
           "history-purge",
         ),
+        ...callsOf("serving", who, ...SERVING_COMMANDS),
         ...calls(who, "endpoint-assign"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),

@@ -40,6 +40,7 @@ import {
   sessionCaller,
   transferWriter,
 } from "../expected/views.ts";
+import { servingCaller, servingGateway } from "../expected/serving.ts";
 
 const SPACE = "main";
 const EPOCH = 7;
@@ -221,6 +222,22 @@ describe("daemons, each with one function", () => {
     const spaceAccounts = ["F", "S", "A"].map((letter) => `A${letter.repeat(55)}`);
     const evictor = await daemonCredential(space, "connection-evictor", "system", { ...scope, spaceAccounts });
     await expectHeld(evictor, only(connectionEvictor(who(evictor, "lab"), spaceAccounts)));
+  });
+
+  test("W9.14 the serving gateway, in front and in the store", async () => {
+    const scope = { ...freshHolder(OWNER, "serving"), space: "lab", epoch: EPOCH };
+    for (const account of ["front", "store"] as const) {
+      const credential = await daemonCredential(space, "serving", account, { ...scope, instanceId: scope.holder.uid });
+      await expectHeld(
+        credential,
+        only(servingGateway(who(credential, "lab")).filter((one) => one.account === account)),
+      );
+    }
+    const caller = await daemonCredential(space, "serving-caller", "front", {
+      ...scope,
+      endpoint: "com.example.builds",
+    });
+    await expectHeld(caller, servingCaller(who(caller, "lab")));
   });
 
   test("W9.14 PD.07 mediated reads, served in front with read-only store access", async () => {

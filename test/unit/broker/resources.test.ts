@@ -55,6 +55,7 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
     },
   ],
   ["WFJ_team", ["cotal.team.wfj.*"], { discard: "new", deny_delete: true }],
+  ["SRV_team", ["cotal.team.srv.>"], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }],
   [
     "KV_cotal_presence_team",
     ["$KV.cotal_presence_team.>"],
@@ -147,6 +148,7 @@ describe("PH.02 stream configuration", () => {
     expect(direct.toSorted()).toEqual(
       [
         "CHAT",
+        "SRV",
         "EPC",
         "EPF",
         "KV_cotal_accepted",
@@ -163,11 +165,11 @@ describe("PH.02 stream configuration", () => {
     );
   });
 
-  test("PH.02: only DLV, EPT and the auth bucket, which clients cannot publish to, allow headers with side effects", () => {
+  test("PH.02: only DLV, EPT, SRV and the auth bucket, which clients cannot publish to, allow headers with side effects", () => {
     const loose = all
       .filter((spec) => spec.allow_rollup_hdrs || spec.allow_msg_ttl || spec.allow_msg_schedules || spec.allow_atomic)
       .map(({ name }) => name);
-    expect(loose).toEqual(["DLV_team", "EPT_team", "KV_cotal_auth_team"]);
+    expect(loose).toEqual(["DLV_team", "EPT_team", "SRV_team", "KV_cotal_auth_team"]);
   });
 
   test("PH.03 PH.05: protected rows and facts are removed only by age, not eviction, TTL, rollup, purge or delete", () => {

@@ -15,6 +15,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   keys: "finish rotate",
   limits: "set show",
   mcp: "config",
+  serving: "cancel expire list policy publish result retire send status",
   space: "add show",
   task: "cancel status",
 };

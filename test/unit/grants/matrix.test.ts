@@ -354,6 +354,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "endpoint-assign",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),
+        ...["publish", "retire", "policy", "expire", "services"].map(
+          (command) => `pub cotal.main.ep.one.serving.${command}.<me>.*`,
+        ),
         "pub cotal.main.ep.one.delivery.pending.<me>.*",
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
@@ -656,7 +659,7 @@ describe("the daemons' profiles", () => {
       ({ row }) => row.op === "pub" && row.subject.includes(".provisioner.register."),
     );
     // A serving agent sends a request, and the provisioner checks what it may register.
-    expect(registering.map(({ name }) => name)).toEqual(["agent", "auth-server", "delivery", "workflow"]);
+    expect(registering.map(({ name }) => name)).toEqual(["agent", "auth-server", "delivery", "workflow", "serving"]);
   });
 });
 

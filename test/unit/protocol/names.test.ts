@@ -33,6 +33,7 @@ test("the streams and buckets of a space carry its name", () => {
     epw: "EPW_main",
     epc: "EPC_main",
     wfj: "WFJ_main",
+    srv: "SRV_main",
   });
   expect(Object.values(bucket).toSorted()).toEqual(
     [

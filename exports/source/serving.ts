@@ -1,0 +1,1 @@
+export * from "../../shared/serving/index.ts";

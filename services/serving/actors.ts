@@ -1,0 +1,50 @@
+/** Looks up callers in the identity ledger. Nothing is cached, so a revocation applies to the next request. */
+import { type LedgerStore, readRow } from "../../shared/ledger/store.ts";
+import { readHead } from "../../shared/ledger/transitions.ts";
+import type { Principal } from "../../shared/protocol/base/principals.ts";
+import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
+import { containsCapability } from "../../shared/protocol/endpoint/capabilities.ts";
+import { ActorRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
+import { AclRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+
+export type ActiveActor = {
+  readonly lifecycleUid: string;
+  /** Increases when the actor's credentials are rotated. */
+  readonly processEpoch: number;
+  readonly capabilities: readonly string[];
+};
+
+/** Returns `undefined` for an actor that is unknown or revoked, or whose permissions depend on a parent actor's. */
+export type ReadActor = (who: Principal) => Promise<ActiveActor | undefined>;
+
+type Ledger = Pick<LedgerStore, "read">;
+
+export const actorReader =
+  (ledger: Ledger, mode: AuthMode): ReadActor =>
+  (who) =>
+    mode === "user" ? readGrantedActor(ledger, who) : readMintedActor(ledger, who);
+
+export const mayUse = ({ capabilities }: ActiveActor, endpoint: string): boolean =>
+  capabilities.some((held) => containsCapability(held, endpoint));
+
+async function readGrantedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
+  const [grant, head] = await Promise.all([
+    readRow(ledger, "auth", actorKey.actor(who), ActorRow),
+    readHead(ledger, who),
+  ]);
+  if (grant?.value.state !== "active" || grant.value.parent !== undefined) return undefined;
+  const { lifecycleUid, capabilities } = grant.value;
+  // A lifecycle gets its head, at epoch 1, when it first signs in. An actor that only uses HTTP never does.
+  if (head?.value.lifecycleUid !== lifecycleUid) return { lifecycleUid, capabilities, processEpoch: 1 };
+  return head.value.state === "active"
+    ? { lifecycleUid, capabilities, processEpoch: head.value.processEpoch }
+    : undefined;
+}
+
+async function readMintedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
+  const head = await readHead(ledger, who);
+  if (head?.value.state !== "active") return undefined;
+  const { lifecycleUid, processEpoch } = head.value;
+  const acl = await readRow(ledger, "acl", ledgerKey.acl(who, lifecycleUid), AclRow);
+  return acl && { lifecycleUid, processEpoch, capabilities: acl.value.capabilities ?? [] };
+}

@@ -1,0 +1,84 @@
+/**
+ * Owners announce each commit, so that gateways can answer waiting requests at once. An announcement can be lost, so
+ * gateways also poll.
+ */
+import { z } from "zod";
+import { encodeJson, parseJson } from "../../shared/protocol/base/json.ts";
+import { decode } from "../../shared/protocol/serving/codec.ts";
+import type { Key } from "../../shared/protocol/serving/keys.ts";
+import type { Operation } from "../../shared/protocol/serving/records.ts";
+import type { Stored } from "../../shared/protocol/serving/views.ts";
+import type { ServingStore } from "./store.ts";
+
+/** The key of each operation that the commit's inputs named, with its record in hex if that changed. */
+const Announcement = z.object({
+  service: z.number(),
+  operations: z.array(z.object({ key: z.string(), record: z.string().optional(), revision: z.number() })),
+});
+type Announcement = z.infer<typeof Announcement>;
+type Entry = Announcement["operations"][number];
+
+export type OperationWatch = {
+  /**
+   * Waits for a commit about the operation, unless there was one since the last call. Returns the record if it changed,
+   * and `undefined` if it did not or if the time is up.
+   */
+  readonly next: (timeoutMs: number) => Promise<Stored<Operation> | undefined>;
+  readonly stop: () => void;
+};
+
+export type WatchOperation = (service: number, key: Key<Operation>) => OperationWatch;
+
+export function announceCommit({ nc, subjects }: ServingStore, announcement: Announcement): void {
+  if (announcement.operations.length > 0) nc.publish(subjects.commits, encodeJson(announcement));
+}
+
+/** Subscribes until the connection closes. */
+export function watchCommits({ nc, subjects }: ServingStore): WatchOperation {
+  const listeners = new Map<string, Set<(entry: Entry) => void>>();
+  nc.subscribe(subjects.commits, {
+    callback: (error, message) => {
+      if (error !== null || listeners.size === 0) return;
+      const { service, operations = [] } = Announcement.safeParse(parseJson(message.data)).data ?? {};
+      for (const entry of operations) {
+        for (const listener of listeners.get(`${service} ${entry.key}`) ?? []) listener(entry);
+      }
+    },
+  });
+  return (service, key) => {
+    const id = `${service} ${key.hex}`;
+    const { listener, next } = latestEntry(key);
+    const group = listeners.get(id) ?? new Set();
+    listeners.set(id, group.add(listener));
+    return {
+      next,
+      stop: () => {
+        if (group.delete(listener) && group.size === 0) listeners.delete(id);
+      },
+    };
+  };
+}
+
+function latestEntry({ codec }: Key<Operation>) {
+  let latest: Entry | undefined;
+  let wake: (() => void) | undefined;
+  const listener = (entry: Entry): void => {
+    latest = entry;
+    wake?.();
+  };
+  const next: OperationWatch["next"] = async (timeoutMs) => {
+    if (latest === undefined) {
+      let timer: NodeJS.Timeout | undefined;
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+        timer = setTimeout(resolve, timeoutMs);
+      });
+      clearTimeout(timer);
+    }
+    const entry = latest;
+    latest = undefined;
+    if (entry?.record === undefined) return undefined;
+    return { value: decode(codec, Buffer.from(entry.record, "hex")), revision: entry.revision };
+  };
+  return { listener, next };
+}

@@ -1,0 +1,127 @@
+/**
+ * Authenticates signed requests, and checks what their sender may currently do.
+ *
+ * Invariants
+ * 1. Every decision uses reads that began after it was requested. Concurrent checks of one caller share those reads.
+ * 2. Until a signature is verified, an unknown principal and a wrong key get the same refusal.
+ * 3. A request needs both the service's policy and the actor's capability for the application.
+ */
+import { type KeyObject, createPublicKey, verify } from "node:crypto";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { LRUCache } from "lru-cache";
+import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+import type { Configuration, Policy, Send } from "../../../shared/protocol/serving/records.ts";
+import { refuse } from "../../../shared/protocol/serving/refusals.ts";
+import { type ActiveActor, type ReadActor, mayUse } from "../actors.ts";
+import type { ServingStore } from "../store.ts";
+
+const MAX_CACHED = 1024;
+
+type Claim = Pick<Send, "ingress" | "service" | "principal" | "epoch">;
+type Authority = { readonly policy: Policy; readonly actor: ActiveActor | undefined };
+
+/** An authenticated caller, and its permissions when they were last read. */
+export type Caller = {
+  readonly configuration: Configuration;
+  readonly service: number;
+  readonly principal: number;
+  readonly policy: Policy;
+  readonly actor: ActiveActor;
+};
+
+export class Access {
+  readonly #store: ServingStore;
+  readonly #readActor: ReadActor;
+  readonly #keys = new LRUCache<string, KeyObject>({ max: MAX_CACHED, memoMethod: importKey });
+  /** Principals that have had a policy, whose name can therefore be looked up without waiting for it. */
+  readonly #known = new LRUCache<number, true>({ max: MAX_CACHED });
+  /** Reads that are scheduled but not yet sent. */
+  readonly #scheduled = new Map<string, Promise<Authority | undefined>>();
+
+  constructor(store: ServingStore, readActor: ReadActor) {
+    this.#store = store;
+    this.#readActor = readActor;
+  }
+
+  async authenticate(
+    { ingress, service, principal, epoch }: Claim,
+    signed: Buffer,
+    signature: Buffer,
+  ): Promise<Caller> {
+    const configuration = await this.#store.configuration(service);
+    if (configuration === undefined) throw refuse("unknown_service");
+    if (configuration.ingress !== ingress) throw refuse("foreign_audience");
+    const authority = await this.#current(service, principal);
+    const isSignedBy = (key: string | undefined): boolean =>
+      key !== undefined && verify(null, signed, this.#keys.memo(key), signature);
+    if (!isSignedBy(authority?.policy.credential.publicKey)) {
+      throw refuse(isSignedBy(authority?.policy.previousKey) ? "stale_epoch" : "bad_signature");
+    }
+    return toCaller(configuration, principal, epoch, authority);
+  }
+
+  /** Reads the caller's permissions again. Throws if its credential is no longer valid. */
+  async refresh({ configuration, service, principal, policy }: Caller): Promise<Caller> {
+    return toCaller(configuration, principal, policy.epoch, await this.#current(service, principal));
+  }
+
+  /** Throws unless the caller has the permission for this application, by default that of the current binding. */
+  async require(
+    { service, policy, actor }: Caller,
+    permission: "command" | "read",
+    application?: number,
+  ): Promise<void> {
+    if (!policy[permission]) throw refuse("policy_denied");
+    const target = application ?? (await this.#store.binding(service))?.application;
+    if (target === undefined || !mayUse(actor, await this.#store.nameOf("application", target)))
+      throw refuse("grant_denied");
+  }
+
+  #current(service: number, principal: number): Promise<Authority | undefined> {
+    const id = `${service} ${principal}`;
+    const scheduled =
+      this.#scheduled.get(id) ??
+      nextTurn().then(() => {
+        this.#scheduled.delete(id);
+        return this.#read(service, principal);
+      });
+    this.#scheduled.set(id, scheduled);
+    return scheduled;
+  }
+
+  async #read(service: number, principal: number): Promise<Authority | undefined> {
+    const reading = this.#store.read(service, servingKey.policy(principal));
+    if (!this.#known.has(principal) && (await reading) === undefined) return undefined;
+    this.#known.set(principal, true);
+    const [policy, actor] = await Promise.all([
+      reading,
+      this.#store.nameOf("principal", principal).then(toPrincipal).then(this.#readActor),
+    ]);
+    return policy && { policy: policy.value, actor };
+  }
+}
+
+function toCaller(
+  configuration: Configuration,
+  principal: number,
+  epoch: number,
+  authority: Authority | undefined,
+): Caller {
+  if (authority?.policy.epoch !== epoch) throw refuse("stale_epoch");
+  const { policy, actor } = authority;
+  if (actor?.lifecycleUid !== policy.credential.lifecycleUid) throw refuse("revoked");
+  if (actor.processEpoch !== policy.credential.processEpoch) throw refuse("revoked");
+  return { configuration, service: configuration.service, principal, policy, actor };
+}
+
+function toPrincipal(name: string): Principal {
+  const principal = parseDotForm(name);
+  if (principal === undefined) throw refuse("invalid_evidence");
+  return principal;
+}
+
+function importKey(hex: string): KeyObject {
+  const x = Buffer.from(hex, "hex").toString("base64url");
+  return createPublicKey({ format: "jwk", key: { kty: "OKP", crv: "Ed25519", x } });
+}

@@ -1,0 +1,97 @@
+/**
+ * The command route: stores a signed request as an input, then waits briefly for its outcome.
+ *
+ * Invariants
+ * 1. The signed bytes are stored unchanged, once per sequence. Sending them again finds the same input.
+ * 2. An exhausted quota refuses only new work. Retries and cancellations of pending operations still succeed.
+ * 3. The end of a wait or a connection has no effect on the operation.
+ */
+import { isCode } from "../../../shared/broker/errors.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { decode } from "../../../shared/protocol/serving/codec.ts";
+import type { CommandRequest, Receipt } from "../../../shared/protocol/serving/http-shapes.ts";
+import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+import { Send } from "../../../shared/protocol/serving/records.ts";
+import { refuse } from "../../../shared/protocol/serving/refusals.ts";
+import { receiptOf } from "../../../shared/protocol/serving/views.ts";
+import type { Caller } from "./access.ts";
+import type { Realm } from "./realm.ts";
+import { POLL_MS, type Progress, callerCommand, discloseProgress, findInput, readProgress } from "./receipts.ts";
+
+export type Exchange = {
+  /** Throws if the gateway does not serve the space. */
+  readonly realm: (name: string) => Realm;
+  /** False once the client has disconnected or the gateway is stopping. */
+  readonly isOpen: () => boolean;
+};
+
+export async function handleCommand(exchange: Exchange, request: CommandRequest): Promise<Receipt> {
+  const [signed, signature] = [Buffer.from(request.send, "hex"), Buffer.from(request.signature, "hex")];
+  const send = decode(Send, signed);
+  const { operation: id } = callerCommand(send);
+  const realm = exchange.realm(send.realm);
+  const caller = await realm.access.authenticate(send, signed, signature);
+  return realm.limit(caller.principal, async () => {
+    const watch = realm.watch(caller.service, servingKey.operation(caller.principal, id));
+    try {
+      const { input, isNew } = await accept(realm, caller, send, Buffer.concat([signed, signature]));
+      if (!caller.policy.read) return receiptOf(input);
+      const deadline = performance.now() + request.waitMs;
+      let progress = isNew ? {} : await readProgress(realm, caller, input, id);
+      while (!isFinal(progress) && performance.now() < deadline && exchange.isOpen()) {
+        const operation = await watch.next(Math.min(POLL_MS, Math.max(0, deadline - performance.now())));
+        progress =
+          operation?.value.correlation === input ? { operation } : await readProgress(realm, caller, input, id);
+      }
+      return await discloseProgress(realm, caller, input, progress);
+    } finally {
+      watch.stop();
+    }
+  });
+}
+
+function isFinal({ rejection, operation }: Progress): boolean {
+  return rejection !== undefined || (operation !== undefined && operation.value.phase !== "pending");
+}
+
+type Accepted = { readonly input: number; readonly isNew: boolean };
+
+async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
+  const { store, quotas } = realm;
+  const { freesSlot } = await authorize(realm, caller, send);
+  let exhausted = await quotas.check(caller.service);
+  if (exhausted === undefined || (exhausted === "storage_full" && freesSlot)) {
+    try {
+      const { seq, data } = await store.createOnce(store.subjects.input(caller.service, send), frame);
+      if (!frame.equals(data)) throw refuse("sequence_conflict");
+      const isNew = data === frame;
+      if (isNew) quotas.onAccepted(seq);
+      return { input: seq, isNew };
+    } catch (error) {
+      if (!isCode(error, ErrorCode.ResourceExhausted)) throw error;
+      exhausted = "storage_full";
+    }
+  }
+  const input = await findInput(realm, caller, send.sequence, frame);
+  if (input === undefined) throw refuse(exhausted);
+  return { input, isNew: false };
+}
+
+/** Checks the caller's permission for the application that the command would reach. */
+async function authorize(
+  { store, access }: Realm,
+  caller: Caller,
+  send: Send,
+): Promise<{ readonly freesSlot: boolean }> {
+  const command = callerCommand(send);
+  if (command.kind === "cancel") {
+    const operation = await store.read(caller.service, servingKey.operation(caller.principal, command.operation));
+    await access.require(caller, "command", operation?.value.target);
+    return { freesSlot: operation?.value.phase === "pending" };
+  }
+  const binding = await store.binding(caller.service, command.revision);
+  await access.require(caller, "command", binding?.application);
+  // A future revision could name an application that the caller may not use.
+  if (binding === undefined) throw refuse("revision_mismatch");
+  return { freesSlot: false };
+}

@@ -1,0 +1,63 @@
+/** Finds out what became of a signed request, and reports it to a caller who may still read it. */
+import { leaderLast } from "../../../shared/broker/storage/reads.ts";
+import type { Receipt } from "../../../shared/protocol/serving/http-shapes.ts";
+import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+import type { CommandOf, Operation, Rejection, Send } from "../../../shared/protocol/serving/records.ts";
+import { refuse } from "../../../shared/protocol/serving/refusals.ts";
+import { type Stored, dispositionOf, receiptOf, statusOf } from "../../../shared/protocol/serving/views.ts";
+import type { Caller } from "./access.ts";
+import type { Realm } from "./realm.ts";
+
+/** How often a waiting request reads the store, in case an announcement was lost. */
+export const POLL_MS = 1000;
+
+/** Both fields are absent until the owner has handled the input. */
+export type Progress = {
+  readonly rejection?: Stored<Rejection> | undefined;
+  readonly operation?: Stored<Operation> | undefined;
+};
+
+export function callerCommand({ command }: Send): CommandOf<"submit" | "cancel"> {
+  if (command.kind !== "submit" && command.kind !== "cancel") throw refuse("unauthorized");
+  return command;
+}
+
+/** Returns the position at which the caller's request was accepted, if exactly these bytes were. */
+export async function findInput(
+  { store }: Realm,
+  { service, principal }: Caller,
+  sequence: number,
+  frame: Buffer,
+): Promise<number | undefined> {
+  const entry = await leaderLast(store.nc, store.stream, store.subjects.input(service, { principal, sequence }));
+  return entry !== undefined && frame.equals(entry.data) ? entry.seq : undefined;
+}
+
+export async function readProgress(
+  { store }: Realm,
+  { service, principal }: Caller,
+  input: number,
+  id: number,
+): Promise<Progress> {
+  // Read the cursor first: a missing rejection proves nothing until the input has been handled.
+  const active = await store.read(service, servingKey.active);
+  if (active === undefined || active.value.cursor < input) return {};
+  const [rejection, operation] = await Promise.all([
+    store.read(service, servingKey.rejection(principal, input)),
+    store.read(service, servingKey.operation(principal, id)),
+  ]);
+  return { rejection, operation };
+}
+
+/** Checks the caller's permissions again, then returns the receipt or throws the recorded rejection. */
+export async function discloseProgress(
+  { access }: Realm,
+  caller: Caller,
+  input: number,
+  { rejection, operation }: Progress,
+): Promise<Receipt> {
+  const { configuration, principal } = caller;
+  await access.require(await access.refresh(caller), "read", operation?.value.target);
+  if (rejection === undefined) return receiptOf(input, operation && statusOf(configuration, principal, operation));
+  throw refuse(rejection.value.reason, { rejected: dispositionOf(configuration, rejection) });
+}

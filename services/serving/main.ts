@@ -1,0 +1,34 @@
+/** The serving gateway: accepts signed commands over HTTP, passes them to endpoints and records their outcomes. */
+import { refuse } from "../../shared/protocol/serving/refusals.ts";
+import { runService } from "../../shared/service/run.ts";
+import { spacesWithKeys } from "../../shared/trust/daemon-folder.ts";
+import { servingConfig } from "./config.ts";
+import { listen } from "./gateway/listen.ts";
+import type { Realm } from "./gateway/realm.ts";
+import { openSpace } from "./open-space.ts";
+import { gatewayTelemetry, ownerTelemetry } from "./telemetry.ts";
+
+await runService("serving", servingConfig, (context) => {
+  const { values } = context;
+  const realms = new Map<string, Realm>();
+  // A request for one of these spaces is worth retrying while the space is not open.
+  const expected = new Set([...values.spaces, ...spacesWithKeys(values.keys)]);
+  const realm = (name: string): Realm => {
+    const found = realms.get(name);
+    if (found === undefined) throw refuse(expected.has(name) ? "unavailable" : "unknown_service");
+    return found;
+  };
+  const gateway = listen(values, { realm, telemetry: gatewayTelemetry(context) });
+  gateway.catch(context.end);
+  const closed = new Promise((resolve) => context.stopping.addEventListener("abort", resolve))
+    .then(async () => (await gateway).close())
+    .catch(() => undefined);
+
+  const telemetry = ownerTelemetry(context);
+  return async (scope) => {
+    expected.add(scope.space);
+    // At shutdown, keep the space's connections until waiting requests have been answered.
+    scope.onStop(() => (context.stopping.aborted ? closed : undefined));
+    return openSpace(scope, { ...values, url: (await gateway).url, telemetry: telemetry(scope.space), realms });
+  };
+});

@@ -1,0 +1,55 @@
+/** Serves one space: its owners, the operator's commands, and the realm through which the gateway reaches it. */
+import { createWriter } from "../../shared/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
+import { dotForm } from "../../shared/protocol/base/principals.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { serveAndRegister } from "../../shared/service/endpoint.ts";
+import { joinWithoutKeys, summarise } from "../../shared/service/join.ts";
+import type { OpenedSpace } from "../../shared/service/run.ts";
+import type { SpaceScope } from "../../shared/service/scope.ts";
+import { actorReader } from "./actors.ts";
+import { administrationHandlers, listServices } from "./administration.ts";
+import type { QuotaLimits } from "./gateway/quotas.ts";
+import { type Realm, createRealm } from "./gateway/realm.ts";
+import { applicationCalls } from "./owner/application-calls.ts";
+import { startOwners } from "./owner/leases.ts";
+import { ServingStore } from "./store.ts";
+import type { OwnerTelemetry } from "./telemetry.ts";
+
+export type SpaceOptions = QuotaLimits & {
+  readonly url: string;
+  readonly telemetry: OwnerTelemetry;
+  /** The open spaces, by name. */
+  readonly realms: Map<string, Realm>;
+};
+
+export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promise<OpenedSpace> {
+  const { space } = scope;
+  const { url, maxInputs, telemetry, realms } = options;
+  const instance = await joinWithoutKeys(scope, "serving");
+  const { nc } = instance.store;
+  const store = new ServingStore(nc, createWriter({ nc }), space);
+  void clearCacheOnReconnect(store);
+  const readActor = actorReader(brokerLedgerStore(nc, store.writer, space), instance.mode);
+  const origin = dotForm(instance.me.principal);
+
+  const holder = { holder: `${instance.me.uid}.${instance.incarnation.epoch}`, principal: origin };
+  const owners = startOwners({ store, telemetry, call: applicationCalls(scope, instance) }, holder);
+  scope.onStop(owners.stop);
+
+  realms.set(space, createRealm(store, readActor, { ...scope, ...options }));
+  scope.onClose(() => realms.delete(space));
+
+  const admin = { store, readActor, origin, url, maxInputs, onPublish: owners.claim };
+  scope.onRenew(async () => telemetry.measured(await listServices(admin)));
+  const served = await serveAndRegister(scope, instance, {
+    endpoint: EndpointName.Serving,
+    handlers: administrationHandlers(admin),
+  });
+  scope.onStop(served.stop);
+  return { summary: { ...summarise(instance), url } };
+}
+
+async function clearCacheOnReconnect(store: ServingStore): Promise<void> {
+  for await (const { type } of store.nc.status()) if (type === "reconnect") store.clearCache();
+}

@@ -1,0 +1,54 @@
+/**
+ * Calls applications. A grant must name its endpoint (§13.9), so each application gets its own credential and
+ * connection, on first use. All have the same contract, so its digests are known without calling `describe`.
+ */
+import { randomBytes } from "node:crypto";
+import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
+import type { Digests } from "../../../shared/client/rpc/request.ts";
+import { watchDenials } from "../../../shared/client/session/denials.ts";
+import { zodClosure } from "../../../shared/protocol/contract/zod-schema.ts";
+import { APPLICATION_CLUSTER } from "../../../shared/protocol/serving/application-contract.ts";
+import type { joinWithoutKeys } from "../../../shared/service/join.ts";
+import { RECONNECT_FOREVER, type SpaceScope } from "../../../shared/service/scope.ts";
+
+type Instance = Awaited<ReturnType<typeof joinWithoutKeys>>;
+
+export function applicationCalls(scope: SpaceScope, instance: Instance): Call {
+  const callers = new Map<string, Promise<Call>>();
+  return async (endpoint, ...request) => {
+    let caller = callers.get(endpoint);
+    if (caller === undefined) {
+      callers.set(endpoint, (caller = connect(scope, instance, endpoint)));
+      caller.catch(() => callers.delete(endpoint));
+    }
+    return (await caller)(endpoint, ...request);
+  };
+}
+
+async function connect(
+  scope: SpaceScope,
+  { me, incarnation, credential, front }: Instance,
+  endpoint: string,
+): Promise<Call> {
+  const login = await credential({ profile: "serving-caller", account: "front", endpoint, ...incarnation });
+  const { nc, inboxPrefix, closed, close } = await scope.connectForTask(endpoint, login, RECONNECT_FOREVER);
+  scope.reopenOn(closed);
+  // Unlike `scope.onClose`, this also works if the space closed while connecting.
+  void front.closed.then(close);
+  const digests = new Map<string, Digests>(
+    APPLICATION_CLUSTER.commands.map(({ name, input, output }) => [
+      name,
+      { inputDigest: zodClosure(input).digest, outputDigest: zodClosure(output).digest },
+    ]),
+  );
+  return createCaller({
+    nc,
+    inboxPrefix,
+    space: scope.space,
+    caller: me,
+    name: me.principal.actor,
+    denials: watchDenials(nc),
+    random: randomBytes,
+    digests: (_endpoint, command) => digests.get(command),
+  });
+}

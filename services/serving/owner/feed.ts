@@ -1,0 +1,78 @@
+/**
+ * Delivers a service's inputs in order, through a temporary push consumer. The backlog quota limits how many can wait.
+ *
+ * Invariant: no input is skipped. After a gap or a silence the feed fails, and the owner restarts from its stored
+ * cursor. The nats.js ordered consumer resumes from memory instead, which skips inputs if the broker lost messages.
+ */
+import { type Msg, nuid } from "@nats-io/transport-node";
+import { apiRequest } from "../../../shared/broker/api.ts";
+import { newInbox } from "../../../shared/broker/connection/inbox.ts";
+import { jsApi, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
+import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { Header } from "../../../shared/protocol/base/headers.ts";
+import { type Input, parseInput } from "../../../shared/protocol/serving/inputs.ts";
+import { originOf } from "../../../shared/protocol/serving/subjects.ts";
+import type { ServingStore } from "../store.ts";
+
+const HEARTBEAT_MS = 1000;
+const SILENCE_MS = 5 * HEARTBEAT_MS;
+
+export type FeedHandlers = {
+  /** `remaining` is the number of stored inputs after this one. */
+  readonly onInput: (input: Input, remaining: number) => void;
+  /** Called about once a second while there are no inputs. */
+  readonly onIdle: () => void;
+  readonly onFailure: (error: CotalError) => void;
+};
+
+/** Starts after the position `cursor`, and returns a function that stops the feed. */
+export function feedInputs(store: ServingStore, service: number, cursor: number, handlers: FeedHandlers): () => void {
+  let received = 0;
+  const stop = (): void => {
+    clearTimeout(silence);
+    subscription.unsubscribe();
+  };
+  const fail = (cause: unknown): void => {
+    stop();
+    handlers.onFailure(new CotalError(ErrorCode.Unavailable, "the feed of inputs was interrupted", { cause }));
+  };
+  const receive = (message: Msg): void => {
+    silence.refresh();
+    const delivery = parseAck(message.reply);
+    if (delivery !== undefined) received += 1;
+    const sent = delivery?.consumerSequence ?? Number(message.headers?.get(Header.LastConsumer));
+    if (sent !== received) return fail("a delivery was lost");
+    if (delivery === undefined) return handlers.onIdle();
+    handlers.onInput(parseInput(delivery.streamSequence, originOf(message.subject), message.data), delivery.pending);
+  };
+  const subscription = store.nc.subscribe(newInbox(store.nc), {
+    callback: (error, message) => (error === null ? receive(message) : fail(error)),
+  });
+  const silence = setTimeout(() => fail("the broker sent no heartbeat"), SILENCE_MS);
+  createConsumer(store, service, cursor, subscription.getSubject()).catch(fail);
+  return stop;
+}
+
+async function createConsumer(
+  { nc, stream, subjects }: ServingStore,
+  service: number,
+  cursor: number,
+  inbox: string,
+): Promise<void> {
+  const name = nuid.next();
+  await apiRequest(nc, jsApi.consumerCreate(stream, name), `follow the inputs in ${stream}`, {
+    stream_name: stream,
+    config: {
+      name,
+      filter_subject: subjects.inputs(service),
+      deliver_subject: inbox,
+      deliver_policy: "by_start_sequence",
+      opt_start_seq: cursor + 1,
+      ack_policy: "none",
+      idle_heartbeat: HEARTBEAT_MS * 1e6,
+      inactive_threshold: SILENCE_MS * 1e6,
+      mem_storage: true,
+      num_replicas: 1,
+    },
+  });
+}

@@ -1,0 +1,85 @@
+/**
+ * Calls the application for each pending operation, and appends its reply as an input.
+ *
+ * Invariants
+ * 1. A call is made only after its admission is committed.
+ * 2. It is repeated, with the same key, until a reply is stored or the wait ends. A new owner repeats it too.
+ * 3. A cancellation is sent once per owner. It is advice to the application, and its failure changes nothing.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { pollInterval } from "../../../shared/async/timings.ts";
+import type { Call } from "../../../shared/client/rpc/caller.ts";
+import { ApplicationCommand } from "../../../shared/grants/serving-commands.ts";
+import { type InvocationArgs, InvocationReply } from "../../../shared/protocol/serving/application-contract.ts";
+import {
+  type Active,
+  type Configuration,
+  type Invocation,
+  MAX_PAYLOAD_BYTES,
+  sha256,
+} from "../../../shared/protocol/serving/records.ts";
+import type { ServingStore } from "../store.ts";
+
+/** An application that dies during a call sends nothing, so a call is repeated after this time. */
+const ATTEMPT_MS = pollInterval(5000);
+const BACKOFF = { baseMs: 50, capMs: pollInterval(2000) };
+
+export type OutboxOptions = {
+  readonly store: ServingStore;
+  readonly configuration: Configuration;
+  readonly call: Call;
+  readonly signal: AbortSignal;
+  readonly onFailure: (error: unknown) => void;
+};
+
+/** Returns a function to call with the state at startup and after each commit. */
+export function createOutbox(options: OutboxOptions): (active: Active) => void {
+  let pending: readonly Invocation[] = [];
+  return ({ slots, cancelled }) => {
+    const added = slots.filter((slot) => !pending.includes(slot));
+    pending = slots;
+    for (const slot of added) void deliver(options, slot, () => pending.includes(slot));
+    for (const slot of cancelled) callApplication(options, ApplicationCommand.Cancel, slot).catch(options.onFailure);
+  };
+}
+
+async function deliver(options: OutboxOptions, slot: Invocation, isPending: () => boolean): Promise<void> {
+  const { service, target, principal, operation, correlation, deadline } = slot;
+  let reply: string | undefined;
+  for (let retries = 0; isPending() && Date.now() < deadline && !options.signal.aborted; retries += 1) {
+    try {
+      reply ??= InvocationReply.parse(await callApplication(options, ApplicationCommand.Invoke, slot)).result;
+      const replyBytes = reply.length / 2;
+      const result = replyBytes > MAX_PAYLOAD_BYTES ? "" : reply;
+      await options.store.append(service, target, {
+        kind: "reply",
+        principal,
+        operation,
+        correlation,
+        replyBytes,
+        result,
+      });
+      return;
+    } catch (error) {
+      if (isPending() && !options.signal.aborted) options.onFailure(error);
+      await sleep(backoffDelay(BACKOFF, retries), undefined, { ref: false });
+    }
+  }
+}
+
+async function callApplication(
+  { store, configuration, call }: OutboxOptions,
+  command: string,
+  slot: Invocation,
+): Promise<unknown> {
+  const [endpoint, service, caller] = await Promise.all([
+    store.nameOf("application", slot.target),
+    store.nameOf("service", slot.service),
+    store.nameOf("principal", slot.principal),
+  ]);
+  const { operation, revision, codec, deadline, payload } = slot;
+  const key = sha256(`${configuration.ingress} ${caller} ${operation}`).slice(0, 32);
+  const args: InvocationArgs = { key, service, caller, operation, revision, codec, deadline, payload };
+  return (await call(endpoint, command, args, { deadlineMs: ATTEMPT_MS })).data;
+}

@@ -1,0 +1,95 @@
+/** The owner of one service: handles its inputs in order, committing those that arrive together in one batch. */
+import type { Call } from "../../../shared/client/rpc/caller.ts";
+import type { Input } from "../../../shared/protocol/serving/inputs.ts";
+import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/protocol/serving/records.ts";
+import type { ServingStore } from "../store.ts";
+import type { OwnerTelemetry } from "../telemetry.ts";
+import { feedInputs } from "./feed.ts";
+import { observeDeadlines } from "./observer.ts";
+import { createOutbox } from "./outbox.ts";
+import { ServiceState } from "./state.ts";
+
+export type OwnerOptions = {
+  readonly store: ServingStore;
+  /** Calls an application. */
+  readonly call: Call;
+  readonly telemetry: OwnerTelemetry;
+  /** How often the observer checks deadlines. */
+  readonly observeMs?: number;
+  /** How long after a deadline the owner ends the wait itself, if the observer has not. */
+  readonly graceMs?: number;
+};
+
+/** Runs until `signal` aborts. Throws if a read or write fails, or if another owner has committed. */
+export async function runOwner(
+  options: OwnerOptions,
+  configuration: Configuration,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, call, telemetry, observeMs = 250, graceMs = 30_000 } = options;
+  const state = await ServiceState.load(store, configuration);
+  const finished = new AbortController();
+  const sendCalls = createOutbox({
+    store,
+    configuration,
+    call,
+    signal: finished.signal,
+    onFailure: telemetry.callFailed,
+  });
+  const queue = openQueue(store, configuration.service, state.active.cursor, signal);
+  const stopObserver = observeDeadlines(store, configuration, () => state.active.slots, observeMs);
+  try {
+    sendCalls(state.active);
+    while (!signal.aborted) {
+      const { inputs, isCaughtUp } = await queue.take();
+      // A reply that is already stored takes precedence, however long the owner was down.
+      const overdueAt = isCaughtUp ? Date.now() - graceMs : 0;
+      if (inputs.length === 0 && state.active.slots.every(({ deadline }) => deadline >= overdueAt)) continue;
+      const rejections = await state.commit(inputs, overdueAt);
+      sendCalls(state.active);
+      for (const [index, { command }] of inputs.entries())
+        telemetry.handled(command?.kind ?? "unknown", rejections[index] ?? "ok");
+    }
+  } finally {
+    finished.abort();
+    stopObserver();
+    queue.close();
+  }
+}
+
+/** Buffers the feed. `take` returns without inputs when the feed is idle or `signal` aborts. */
+function openQueue(store: ServingStore, service: number, cursor: number, signal: AbortSignal) {
+  const waiting: Input[] = [];
+  let undelivered = Infinity;
+  let failure: Error | undefined;
+  let resume: (() => void) | undefined;
+  const wake = (): void => resume?.();
+  const stopFeed = feedInputs(store, service, cursor, {
+    onInput: (input, remaining) => {
+      waiting.push(input);
+      undelivered = remaining;
+      wake();
+    },
+    onIdle: () => {
+      undelivered = 0;
+      wake();
+    },
+    onFailure: (error) => {
+      failure = error;
+      wake();
+    },
+  });
+  signal.addEventListener("abort", wake);
+  return {
+    take: async () => {
+      if (waiting.length === 0 && failure === undefined) await new Promise<void>((resolve) => (resume = resolve));
+      if (failure !== undefined) throw failure;
+      const inputs = waiting.splice(0, MAX_COMMIT_INPUTS);
+      return { inputs, isCaughtUp: waiting.length + undelivered === 0 };
+    },
+    close: (): void => {
+      signal.removeEventListener("abort", wake);
+      stopFeed();
+    },
+  };
+}

@@ -1,0 +1,86 @@
+/** Metrics and logs of the serving gateway. They never include a payload, a signature or an application's error text. */
+import type { Context } from "../../shared/daemon/lifecycle.ts";
+import type { Fields, Log } from "../../shared/daemon/log.ts";
+import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
+import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import type { ServiceInfo } from "../../shared/protocol/serving/contract.ts";
+import type { TlsEvent } from "../../shared/service/http/tls.ts";
+
+type Sinks = Pick<Context<unknown>, "log" | "metrics">;
+
+export type GatewayTelemetry = {
+  readonly responded: (result: string) => void;
+  readonly requestFailed: (error: unknown) => void;
+  readonly portChanged: (from: number, to: number) => void;
+  readonly onTls: (event: TlsEvent) => void;
+};
+
+export type OwnerTelemetry = {
+  readonly handled: (command: string, result: string) => void;
+  readonly callFailed: (error: unknown) => void;
+  readonly ownerFailed: (error: unknown, name?: string) => void;
+  readonly measured: (services: readonly ServiceInfo[]) => void;
+};
+
+export function gatewayTelemetry({ log, metrics }: Sinks): GatewayTelemetry {
+  const responses = metrics.counter({
+    name: "cotal_serving_responses_total",
+    help: "HTTP responses, by receipt stage or reason for refusal.",
+    labels: ["result"],
+  });
+  const warn = limitedWarning(log, "A request failed");
+  return {
+    responded: (result) => responses.inc({ result }),
+    requestFailed: (err) => warn({ err }),
+    portChanged: (from, to) => log.warn("The saved port is taken; update the URL in caller profiles", { from, to }),
+    onTls: (event) => {
+      if (event.kind === "kept")
+        log.error("Cannot use the new certificate; keeping the previous one", { err: event.cause });
+      if (event.kind === "exposed") log.warn("The certificate's key is not private", { warning: event.warning });
+      if (event.kind === "ends") log.info("Using a certificate", { expires: new Date(event.at).toISOString() });
+    },
+  };
+}
+
+export function ownerTelemetry({ log, metrics }: Sinks): (space: string) => OwnerTelemetry {
+  const inputs = metrics.counter({
+    name: "cotal_serving_inputs_total",
+    help: "Inputs that owners handled, by command and by `ok` or the reason for rejection.",
+    labels: ["space", "command", "result"],
+  });
+  const failedCalls = metrics.counter({
+    name: "cotal_serving_failed_calls_total",
+    help: "Calls to an application that brought no reply. They are repeated until the operation's deadline.",
+    labels: ["space", "code"],
+  });
+  const storage = metrics.gauge({
+    name: "cotal_serving_storage_ratio",
+    help: "The fraction of its storage quota that the fullest service uses.",
+    labels: ["space"],
+  });
+  const backlog = metrics.gauge({
+    name: "cotal_serving_backlog_seconds",
+    help: "How long the oldest unprocessed input has waited.",
+    labels: ["space"],
+  });
+  const warnCall = limitedWarning(log, "An application did not reply");
+  const warnOwner = limitedWarning(log, "Cannot run a service's owner; retrying");
+  return (space) => ({
+    handled: (command, result) => inputs.inc({ space, command, result }),
+    callFailed: (error) => {
+      const { code } = toCotalError(error);
+      failedCalls.inc({ space, code });
+      warnCall({ space, code });
+    },
+    ownerFailed: (err, name) => warnOwner({ space, name, err }),
+    measured: (services) => {
+      storage.set({ space }, Math.max(0, ...services.map(({ storedInputs, maxInputs }) => storedInputs / maxInputs)));
+      backlog.set({ space }, Math.max(0, ...services.map(({ backlogMs }) => backlogMs / 1000)));
+    },
+  });
+}
+
+function limitedWarning(log: Log, message: string): (fields: Fields) => void {
+  const limit = createLogLimiter(10, () => performance.now());
+  return (fields) => limit((dropped) => log.warn(message, { ...fields, ...dropped }));
+}

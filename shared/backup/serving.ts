@@ -1,0 +1,68 @@
+/**
+ * Backs up and restores the serving stream.
+ *
+ * Invariants
+ * 1. The stream is append-only, so any prefix that ends between two commits is a consistent state.
+ * 2. Messages keep their positions, which identify names and inputs.
+ * 3. Callers' keys are restored but invalid, because they belong to lifecycles that the restore retires.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { isCode } from "../broker/errors.ts";
+import { streamState } from "../broker/streams/ensure.ts";
+import { type RestoredMessage, recreateStream } from "../broker/streams/recreate.ts";
+import type { StreamSpec } from "../broker/streams/resources.ts";
+import { ErrorCode } from "../protocol/base/errors.ts";
+import { Header } from "../protocol/base/headers.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import { servingSubjects } from "../protocol/serving/subjects.ts";
+import { Line, type Manifest } from "./format.ts";
+import { readLines } from "./lines.ts";
+import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
+import { digestMessages } from "./stream-digest.ts";
+import { verificationFailed } from "./verify.ts";
+
+export const SERVING_FILE = "serving.jsonl";
+
+export async function* servingLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
+  const { srv } = spaceNames(space);
+  const state = await retryWhileLeaderless(() => streamState(nc, srv)).catch((error: unknown) => {
+    // A space that an earlier version still runs has no such stream.
+    if (!isCode(error, ErrorCode.NotFound)) throw error;
+  });
+  const commit: Line[] = [];
+  for await (const entry of storedMessages(nc, srv, 1, state?.lastSeq ?? 0)) {
+    commit.push(lineOf(entry));
+    const isMidBatch = entry.headers?.has(Header.BatchId) === true && !entry.headers.has(Header.BatchCommit);
+    if (!isMidBatch) yield* commit.splice(0);
+  }
+}
+
+/** Recreates the stream and reads it back. Does nothing for a backup without serving data. */
+export async function restoreServing(
+  nc: NatsConnection,
+  folder: string,
+  { space, files }: Manifest,
+  specs: readonly StreamSpec[],
+): Promise<void> {
+  const spec = specs.find(({ name }) => name === spaceNames(space).srv);
+  if (spec === undefined || !files.some(({ name, lines }) => name === SERVING_FILE && lines > 0)) return;
+  const saved = digestMessages(savedMessages(folder));
+  await recreateStream(
+    { nc, spec, maxPerSubject: -1, lastSeq: 0, gapSubject: servingSubjects(space).gap },
+    saved.messages,
+  );
+  const restored = digestMessages(restoredMessages(nc, spec.name));
+  for await (const _ of restored.messages);
+  if (restored.written().sha256 !== saved.written().sha256)
+    throw verificationFailed(`the content of ${spec.name} differs from what was written`);
+}
+
+async function* savedMessages(folder: string): AsyncGenerator<RestoredMessage> {
+  for await (const { seq, subject, data } of readLines(folder, SERVING_FILE, Line))
+    yield { seq, subject, data: Buffer.from(data, "base64") };
+}
+
+async function* restoredMessages(nc: NatsConnection, stream: string): AsyncGenerator<RestoredMessage> {
+  const { lastSeq } = await streamState(nc, stream);
+  for await (const { seq, subject, data } of storedMessages(nc, stream, 1, lastSeq)) yield { seq, subject, data };
+}

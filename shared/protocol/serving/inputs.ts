@@ -1,0 +1,44 @@
+/** Parses a service's stored inputs, and says which records are needed to handle each. */
+import { decode } from "./codec.ts";
+import { type Key, servingKey } from "./keys.ts";
+import { Command, type Operation, SignedSend } from "./records.ts";
+import { Refusal } from "./refusals.ts";
+import type { Origin } from "./subjects.ts";
+
+export type Input = {
+  readonly position: number;
+  /** Taken from the stored subject, never from the frame. */
+  readonly origin: Origin;
+  readonly frame: Uint8Array;
+  /** Absent if the frame is malformed. `cause` then says why. */
+  readonly command?: Command;
+  readonly cause?: string;
+  /** The credential epoch of a signed request. */
+  readonly epoch?: number;
+};
+
+export function parseInput(position: number, origin: Origin, frame: Uint8Array): Input {
+  try {
+    if (origin.sequence === undefined) return { position, origin, frame, command: decode(Command, frame) };
+    const { command, epoch } = decode(SignedSend, frame).send;
+    return { position, origin, frame, command, epoch };
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    return { position, origin, frame, cause: error.reason };
+  }
+}
+
+/** The operation that an input is about, if any. */
+export function operationKeyOf({ command, origin }: Input): Key<Operation> | undefined {
+  if (command === undefined || !("operation" in command)) return undefined;
+  return servingKey.operation("principal" in command ? command.principal : origin.principal, command.operation);
+}
+
+/** Every record that `handleInput` may read for this input. */
+export function keysToRead(input: Input): Key<unknown>[] {
+  const { command, origin } = input;
+  const keys: (Key<unknown> | undefined)[] = [servingKey.binding, operationKeyOf(input)];
+  if (command?.kind === "policy") keys.push(servingKey.policy(command.principal));
+  if (origin.sequence !== undefined) keys.push(servingKey.policy(origin.principal));
+  return keys.filter((key) => key !== undefined);
+}

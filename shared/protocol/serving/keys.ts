@@ -1,0 +1,24 @@
+/** The keys of SV1 records. */
+import type { Codec } from "./codec.ts";
+import { Active, Binding, Configuration, Operation, Policy, Rejection } from "./records.ts";
+
+/** A key as hex, because a subject cannot contain raw bytes, and the layout of its value. */
+export type Key<T> = { readonly hex: string; readonly codec: Codec<T> };
+
+const PREFIX = Buffer.from("\0sv1").toString("hex");
+
+/** `\0sv1`, a letter for the kind of record, then each ID as a big-endian u64. */
+function key<T>(kind: string, codec: Codec<T>, ...ids: readonly number[]): Key<T> {
+  const digits = ids.map((id) => id.toString(16).padStart(16, "0")).join("");
+  return { hex: PREFIX + kind.charCodeAt(0).toString(16) + digits, codec };
+}
+
+export const servingKey = {
+  configuration: key("c", Configuration),
+  binding: key("b", Binding),
+  revision: (revision: number) => key("v", Binding, revision),
+  policy: (principal: number) => key("p", Policy, principal),
+  operation: (principal: number, operation: number) => key("o", Operation, principal, operation),
+  active: key("a", Active),
+  rejection: (principal: number, input: number) => key("e", Rejection, principal, input),
+} as const;

@@ -1,0 +1,29 @@
+/** The subjects of a space's serving stream. */
+import { spaceSubjects } from "../base/subjects.ts";
+import type { Key } from "./keys.ts";
+
+export type NameKind = "service" | "principal" | "application";
+
+/** Who an input is from. Only a caller's signed request has a `sequence`. */
+export type Origin = { readonly principal: number; readonly sequence?: number };
+
+export function servingSubjects(space: string) {
+  const prefix = spaceSubjects(space).srvAll.slice(0, -".>".length);
+  return {
+    name: (kind: NameKind, name: string) => `${prefix}.name.${kind}.${name}`,
+    record: (service: number, { hex }: Key<unknown>) => `${prefix}.rec.${service}.${hex}`,
+    input: (service: number, { principal, sequence }: Origin) =>
+      `${prefix}.in.${service}.${principal}.${sequence ?? "internal"}`,
+    inputs: (service: number) => `${prefix}.in.${service}.>`,
+    /** Unused, except while a restore fills gaps in the stream. */
+    gap: `${prefix}.gap`,
+    /** Where owners announce their commits to gateways. The stream does not capture it. */
+    commits: `${prefix}commit`,
+  } as const;
+}
+
+/** Reverses `servingSubjects().input`. */
+export function originOf(subject: string): Origin {
+  const [principal, sequence] = subject.split(".").slice(-2);
+  return { principal: Number(principal), ...(sequence === "internal" ? {} : { sequence: Number(sequence) }) };
+}
