@@ -2,10 +2,12 @@
  * Finds actors that cannot sign in because an interrupted operation, such as a retirement, left their gate frozen
  * (§13.1). Each finding names the command that completes the operation.
  *
- * A running operation also freezes its gate, so a gate is reported only if two consecutive scans find it.
+ * A running operation also freezes its gate, so a gate is reported only if it stays frozen for longer than an
+ * operation normally takes.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
+import { TIMINGS } from "../../shared/async/timings.ts";
 import { AuthCommand } from "../../shared/grants/commands.ts";
 import { dotForm } from "../../shared/protocol/base/principals.ts";
 import { OperationListAnswer } from "../../shared/protocol/api/auth-shapes.ts";
@@ -15,7 +17,7 @@ import type { Rail } from "../connection/operator.ts";
 type Operation = z.infer<typeof OperationListAnswer>["operations"][number];
 type ScanResult = { readonly held: readonly Operation[]; readonly unreadable: readonly string[] };
 
-const RESCAN_DELAY_MS = 1500;
+const RESCAN_DELAY_MS = TIMINGS.settleMs + 1500;
 const CHECK = "lifecycles";
 
 export async function frozenGateFindings(rail: Pick<Rail, "askAuth">): Promise<readonly Finding[]> {

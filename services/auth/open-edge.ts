@@ -1,9 +1,11 @@
 /** Starts one space's edge: the auth callout and the HTTP token exchange, which share the ledger and rate limits. */
 import type { Connection } from "../../shared/broker/connection/connect.ts";
+import type { LedgerStore } from "../../shared/ledger/store.ts";
 import type { ConnectionLimits } from "../../shared/protocol/chat/space-settings.ts";
 import { bearerAudience } from "../../shared/trust/auth-folder.ts";
 import { type CalloutEvent, DEFAULT_ANSWER_MS, serveCallout } from "./edge/callout.ts";
 import { type LimitSizes, createConnectLimits } from "./edge/connect-limits.ts";
+import { admitInstance } from "./edge/instance-admission.ts";
 import type { AuthKeys } from "./keys.ts";
 import { type FaceSettings, type FaceSource, type OpenFaces, openFaces } from "./open-faces.ts";
 import type { Chat } from "./plane/chat/chat.ts";
@@ -19,6 +21,7 @@ export type EdgeSource = EdgeSettings & {
   readonly space: string;
   readonly keys: AuthKeys;
   readonly authority: FaceSource["authority"];
+  readonly ledger: LedgerStore;
   readonly chat: Chat;
   /** The callout user's connection in the auth account. */
   readonly callout: Connection;
@@ -40,18 +43,24 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
   const { file } = keys;
   const scope = { issuer: file.issuer, audience: bearerAudience(space) };
   const limits = createConnectLimits(source.limits, () => performance.now());
-  const served = await serveCallout({
-    nc: callout.nc,
+  const admission = {
     space,
-    by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
     bearer: { ...scope, keys: keys.bearerKeys },
     front: { account: file.front, signer: keys.frontSigner },
     connection,
     limits,
     authority,
-    maxInFlight: connects,
+    ledger: source.ledger,
+    sentinelSigner: keys.authSigner.publicKey,
     answerMs: DEFAULT_ANSWER_MS,
     now: Date.now,
+  };
+  const served = await serveCallout({
+    ...admission,
+    nc: callout.nc,
+    by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
+    admitInstance: (request) => admitInstance(request, admission),
+    maxInFlight: connects,
     onEvent: onCallout,
   });
   try {

@@ -122,6 +122,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       space,
       keys,
       authority,
+      ledger,
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),
       connection: limits.agent,

@@ -11,6 +11,7 @@ import type { Principal, RandomBytes } from "../../shared/protocol/base/principa
 import type { SpaceSubjects } from "../../shared/protocol/base/subjects.ts";
 import type { BuiltinEndpoint } from "../../shared/protocol/api/builtin-contracts.ts";
 import type { SpaceSettings } from "../../shared/protocol/chat/space-settings.ts";
+import type { InstanceLogin } from "../../shared/protocol/ledger/login-rows.ts";
 import type { Buckets } from "../../shared/serve/token-buckets.ts";
 import type { SigningKey } from "../../shared/trust/keys.ts";
 import type { ProvisionerKeys } from "./keys.ts";
@@ -33,6 +34,8 @@ export type Authority = {
 /** What registering a custom endpoint needs in an authenticated space. */
 export type Serving = {
   readonly ledger: ServingLedger;
+  /** Records the instance's host. With sign-in, returns a JWT that logs in through the auth callout. */
+  readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
   /** The front account's public key. */
   readonly accountKey: string;
   readonly signer: SigningKey;

@@ -9,6 +9,7 @@ import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
 import { daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
 import { expiryBarrier } from "../../shared/ledger/serving/barrier.ts";
 import type { GatePage } from "../../shared/ledger/serving/frozen-gates.ts";
+import { recordLogin } from "../../shared/ledger/serving/login.ts";
 import { servingLedger } from "../../shared/ledger/serving/serving.ts";
 import type { ServingLedger } from "../../shared/ledger/serving/types.ts";
 import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
@@ -26,7 +27,7 @@ import type { SpaceScope } from "../../shared/service/scope.ts";
 import { staticOwner } from "../../shared/trust/owner.ts";
 import type { Authority, Serving } from "./context.ts";
 import type { ProvisionerKeys } from "./keys.ts";
-import { remoteServingLedger } from "./serving/remote-ledger.ts";
+import { remoteServingLedger, requestCalloutJwt } from "./serving/remote-ledger.ts";
 
 type LedgerAccess = {
   readonly ledger: DaemonLedger;
@@ -36,6 +37,7 @@ type LedgerAccess = {
   readonly recordIssued: () => Promise<void>;
   /** The ledger operations that register custom endpoints. `front` is used to check who is connected. */
   readonly serving: (front: Connection) => ServingLedger;
+  readonly recordLogin: Serving["recordLogin"];
   readonly ownerOf: Serving["ownerOf"];
 };
 
@@ -47,6 +49,7 @@ export function accessThroughAuth(scope: SpaceScope, identity: Identity): Ledger
     ledger: remoteLedger(scope, "user", call),
     recordIssued: () => Promise.resolve(),
     serving: () => remoteServingLedger(call),
+    recordLogin: (login) => requestCalloutJwt(call, login),
     ownerOf: (text) => {
       if (DERIVED_OWNER_TOKEN.test(text)) return text;
       throw badRequest(
@@ -85,6 +88,7 @@ export async function directAccess(
         random: randomBytes,
       });
     },
+    recordLogin: async (login) => void (await recordLogin(ledger, login, "direct")),
     ownerOf: (text) => staticOwner(keys.ownerSecret, text),
   };
 }

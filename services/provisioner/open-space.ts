@@ -84,6 +84,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
       accountKey: keys.file.front,
       signer: keys.frontSigner,
       lifeSeconds: options.serveSeconds,
+      recordLogin: access.recordLogin,
       ownerOf: access.ownerOf,
     },
     daemon: (name) => daemonPrincipal(keys.ownerSecret, space, name),

@@ -10,7 +10,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { backoffDelay } from "../async/backoff.ts";
-import { pause } from "../async/wait.ts";
+import { pause, waitAtMost } from "../async/wait.ts";
 import { type Session, type SessionOptions, connect } from "../client/index.ts";
 import { resolveTarget } from "../client/session/options.ts";
 import { resolveIdentity } from "../client/auth/identity.ts";
@@ -170,7 +170,9 @@ async function registerAndServe(
     const answer = await register({ endpoint, instanceId, epoch, userKey: user.publicKey }, RENEW_MS);
     credential = answer.credential;
     const previous = current;
-    current = await open();
+    const next = await open();
+    if (stopping.signal.aborted) return next.end();
+    current = next;
     current.report(status("ready"));
     await previous.end();
   };
@@ -178,7 +180,9 @@ async function registerAndServe(
     let retries = 0;
     let wait = credential === undefined ? undefined : renewalDelayMs(credential);
     while (wait !== undefined && !stopping.signal.aborted) {
-      await pause(wait, stopping.signal);
+      // The connection closes if the broker keeps rejecting it. A renewal then either helps or reports the reason.
+      if (retries === 0) await waitAtMost(current.connection.closed, wait);
+      else await pause(wait, stopping.signal);
       if (stopping.signal.aborted) return;
       try {
         await renew();

@@ -39,6 +39,7 @@ export const AuthCommand = {
   OperationList: "operation-list",
   DaemonEnter: "daemon-enter",
   Serving: "serving",
+  InstanceLogin: "instance-login",
   Enrol: "enrol",
   ChatOpen: "chat-open",
   DaemonCredential: "daemon-credential",

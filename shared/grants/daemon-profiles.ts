@@ -8,6 +8,7 @@
 import { DESCRIBE, EndpointName, Route, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../protocol/endpoint/names.ts";
 import { planeGrants } from "../protocol/endpoint/planes.ts";
+import { forAnyCommand } from "../protocol/endpoint/rail-grants.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import { inboxGrant, jsAck, jsApi, kvAll, kvKey, sys } from "../protocol/base/broker-subjects.ts";
 import {
@@ -100,11 +101,24 @@ export function serviceRows(scope: ServiceScope): Row[] {
   const { event, timer, record } = planeGrants(space, { endpoint, instanceId, epoch });
   return [
     inbox(front, scope),
-    ...serveRows(scope, endpoint, [...new Set([...commands, DESCRIBE])]),
+    ...compactServeRows(scope, [...new Set([...commands, DESCRIBE])]),
     pub(front, event, "publish own events"),
     pub(front, timer, "schedule own timers"),
     pub(front, record, "publish own records"),
   ];
+}
+
+/** Leaves room in a JWT for its encoding and other permissions. Enough for about 80 commands. */
+const MAX_SERVE_BYTES = 36 * 1024;
+
+/** Lists each command if they all fit in a JWT. Otherwise allows receiving any command of this one endpoint. */
+function compactServeRows(scope: ServiceScope, commands: readonly string[]): Row[] {
+  const rows = serveRows(scope, scope.endpoint, commands);
+  const bytes = rows.reduce((sum, row) => sum + row.subject.length + ("queue" in row ? scope.endpoint.length : 0), 0);
+  if (bytes <= MAX_SERVE_BYTES) return rows;
+  return serveRows(scope, scope.endpoint, [DESCRIBE]).map((row) =>
+    row.op === "sub" ? { ...row, subject: forAnyCommand(row.subject) } : row,
+  );
 }
 
 const READ_BUCKETS: readonly BucketKey[] = ["channels", "acl", "leases", "records"];
@@ -187,7 +201,7 @@ function allBuckets(space: string): string[] {
 }
 
 /** Ledger key prefixes for who owns an endpoint name, and for each instance's gate and credentials (§13.1). */
-const SERVING_FAMILIES = ["servicename", "epgate", "epcred"] as const;
+const SERVING_FAMILIES = ["servicename", "epgate", "epcred", "eplogin"] as const;
 
 /** Ledger key prefixes for each handle's gate and for the credentials obtained with that handle (§13.1). */
 const SOURCE_FAMILIES = ["srcgate", "bysrc"] as const;
@@ -470,7 +484,7 @@ export function registrarRows(scope: HolderScope): Row[] {
   return [
     inbox(front, scope),
     sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
-    ...[AuthCommand.DaemonEnter, AuthCommand.Serving].map((command) =>
+    ...[AuthCommand.DaemonEnter, AuthCommand.Serving, AuthCommand.InstanceLogin].map((command) =>
       pub(front, ep.oneGrant(EndpointName.Auth, command, scope.holder), "request ledger writes"),
     ),
   ];

@@ -32,13 +32,13 @@ export function permissionsOf(rows: readonly Row[], account: Account): Permissio
 
 /** Drops rows that another row covers, so that `a.*` adds no deny when `a.>` is also granted. */
 function withoutContained(subs: readonly SubRow[]): SubRow[] {
-  return subs.filter(
-    (row) =>
-      row.queue !== undefined ||
-      !subs.some(
-        (other) => other.queue === undefined && other.subject !== row.subject && contains(other.subject, row.subject),
-      ),
+  // Comparing the text before the first wildcard first keeps this fast for hundreds of rows.
+  const patterns = subs.flatMap(({ subject, queue }) =>
+    queue === undefined ? [{ subject, prefix: subject.split(/[*>]/, 1)[0] ?? "" }] : [],
   );
+  const isCovered = (inner: string): boolean =>
+    patterns.some(({ subject, prefix }) => inner.startsWith(prefix) && subject !== inner && contains(subject, inner));
+  return subs.filter((row) => row.queue !== undefined || !isCovered(row.subject));
 }
 
 function assertNoDenyOverlap(subs: readonly SubRow[]): void {

@@ -5,6 +5,7 @@
  * 1. The holder is the caller, as the broker identified it. The table of daemons decides which profiles it may have.
  * 2. A JWT is returned only after its ledger row is written (§13.1).
  */
+import { UNLIMITED } from "../broker/connection/self-minted-credential.ts";
 import { PROFILES } from "../grants/matrix.ts";
 import { recordRootCredential } from "../ledger/credentials/record.ts";
 import { type Holder, activateSelf, isDaemon } from "../ledger/lifecycle/daemon-lifecycle.ts";
@@ -44,7 +45,7 @@ export async function issueDaemonCredential(
     scope: { space, holder, inboxNonce, instanceId, epoch },
     userKey,
     expires,
-    limits: { subs: -1, payload: -1 },
+    limits: UNLIMITED,
   });
   await recordRootCredential(ledger, { ...holder, credentialId: userKey, expires });
   return { jwt, lifeSeconds, epoch };

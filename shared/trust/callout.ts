@@ -72,12 +72,15 @@ const RequestClaims = z.object({
       host: z.string().optional(),
       name: z.string().optional(),
       user: z.string().optional(),
+      /** The challenge that the client signed in `sig`. */
+      nonce: z.string().optional(),
       kind: z.string().optional(),
       type: z.string().optional(),
     }),
     connect_opts: z.object({
       auth_token: z.string().optional(),
       jwt: z.string().optional(),
+      sig: z.string().optional(),
       name: z.string().optional(),
       lang: z.string().optional(),
       version: z.string().optional(),

@@ -23,18 +23,20 @@ export type SentinelRequest = {
   readonly account: string;
   /** That account's key, or a signing key of it. */
   readonly signer: SigningKey;
-  /** Any public user key. Its seed is never used. */
+  /** Any public user key. The broker does not ask for its seed. */
   readonly userKey: string;
   readonly nowSeconds: number;
+  /** For the sentinel of one endpoint instance, whose key the callout verifies (`instance-jwt.ts`). */
+  readonly holder?: { readonly name: string; readonly tags: readonly string[]; readonly expires: number };
 };
 
-export function sentinelUser({ account, signer, userKey, nowSeconds }: SentinelRequest): string {
+export function sentinelUser({ account, signer, userKey, nowSeconds, holder }: SentinelRequest): string {
   return signedJwt(
     {
       sub: userKey,
-      name: "sentinel",
+      name: holder?.name ?? "sentinel",
       iat: nowSeconds,
-      exp: nowSeconds + SENTINEL_LIFE_SECONDS,
+      exp: holder?.expires ?? nowSeconds + SENTINEL_LIFE_SECONDS,
       nats: {
         pub: { deny: [">"] },
         sub: { deny: [">"] },
@@ -43,6 +45,7 @@ export function sentinelUser({ account, signer, userKey, nowSeconds }: SentinelR
         payload: -1,
         bearer_token: true,
         ...(signer.publicKey === account ? {} : { issuer_account: account }),
+        ...(holder === undefined ? {} : { tags: holder.tags }),
         type: "user",
       },
     },
@@ -50,7 +53,7 @@ export function sentinelUser({ account, signer, userKey, nowSeconds }: SentinelR
   );
 }
 
-const MAX_SENTINEL_BYTES = 4096;
+export const MAX_SENTINEL_BYTES = 4096;
 
 /** Throws `bad-request` unless the JWT is validly signed and names this account as its issuer account. */
 export function assertSentinelOf(account: string, jwt: string): void {

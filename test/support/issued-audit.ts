@@ -135,6 +135,8 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
   for (const { key, connId, root } of evidence) {
     if (!keys.has(root)) continue;
     add(connId, key);
+    // An endpoint instance names its connection by its id alone.
+    add(connId.split("_")[0] ?? "", key);
     add(key.slice("natkey.".length), key);
   }
   for (const key of keys) {

@@ -35,6 +35,7 @@ export type UserCluster = {
   readonly ledger: LedgerStore;
   /** Calls the auth service as the operator. */
   readonly callAuth: (command: string, args: unknown) => Promise<unknown>;
+  readonly callProvisioner: (command: string, args: unknown) => Promise<unknown>;
   /** Connects as an agent to that server only. Throws the server's error. */
   readonly connectAt: (server: number, answer: ExchangeAnswer) => Promise<NatsConnection>;
   readonly stop: () => Promise<void>;
@@ -88,6 +89,7 @@ export async function startUserCluster(): Promise<UserCluster> {
     startExtraAuth: async () => authOf((await cluster.diskless()).url),
     ledger: brokerLedgerStore(store.nc, createWriter({ nc: store.nc }), "main"),
     callAuth: async (command, args) => (await call(EndpointName.Auth, command, args, { deadlineMs: 45_000 })).data,
+    callProvisioner: async (command, args) => (await call(EndpointName.Provisioner, command, args)).data,
     connectAt: async (server, { bearer, sentinel, lifecycleUid }) => {
       const nonce = "f".repeat(26);
       const nc = await connect({

@@ -29,7 +29,7 @@ import {
 import type { CalloutRequest } from "../../../shared/trust/callout.ts";
 import { type MintRequest, mintUser } from "../../../shared/trust/jwt.ts";
 import type { SigningKey } from "../../../shared/trust/keys.ts";
-import type { Authority, BearerCheck, CheckSnapshot } from "../plane/authority-type.ts";
+import type { Authority, BearerCheck } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
 
@@ -53,7 +53,13 @@ export type AdmissionOptions = {
 };
 
 export type Verdict =
-  | { readonly kind: "allow"; readonly userJwt: string; readonly principal: Principal; readonly stamp: CheckSnapshot }
+  | {
+      readonly kind: "allow";
+      readonly userJwt: string;
+      readonly principal: Principal;
+      /** Confirms the decision just before the response is sent. */
+      readonly recheck: () => ReturnType<Authority["recheck"]>;
+    }
   | {
       readonly kind: "deny";
       readonly denial: Denial;
@@ -116,7 +122,7 @@ async function admit(
     if (error instanceof CotalError && error.code === ErrorCode.AlreadyExists) return deny(denials.replayed, who);
     throw error;
   }
-  return { kind: "allow", userJwt: minted, principal: who, stamp: checked.stamp };
+  return { kind: "allow", userJwt: minted, principal: who, recheck: () => options.authority.recheck(checked.stamp) };
 }
 
 /** Clients name their connection `<uid>_<nonce>`. Returns the nonce if the name is valid and has the bearer's UID. */
@@ -182,7 +188,7 @@ function deny(denial: Denial, who?: Principal): Denied {
   return { kind: "deny", denial, ...(who === undefined ? {} : { principal: who }) };
 }
 
-function denialOf(cause: unknown): Denial {
+export function denialOf(cause: unknown): Denial {
   const { code, message } = toCotalError(cause);
   // The message of an unexpected error could contain secrets.
   return code === ErrorCode.Internal ? denials.internal : denials.refused(code, message);

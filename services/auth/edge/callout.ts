@@ -31,6 +31,8 @@ export type CalloutOptions = AdmissionOptions & {
   readonly nc: NatsConnection;
   /** The auth account, and its keys for decrypting requests and signing responses. */
   readonly by: Responder;
+  /** Decides on a connection that has no bearer, or returns `undefined` to have it denied. */
+  readonly admitInstance?: (request: CalloutRequest) => Promise<Verdict> | undefined;
   readonly maxInFlight: number;
   readonly onEvent: (event: CalloutEvent) => void;
 };
@@ -103,7 +105,7 @@ async function handleRequest(message: Msg, options: CalloutOptions, inFlight: nu
   const verdict: Verdict =
     inFlight >= options.maxInFlight
       ? { kind: "deny", denial: denials.busy }
-      : await decideAdmission(read.request, options);
+      : await (options.admitInstance?.(read.request) ?? decideAdmission(read.request, options));
   const { bytes, denied } = await buildResponse(read.request, verdict, options);
   message.respond(bytes);
   const milliseconds = performance.now() - startedAt;
@@ -127,7 +129,7 @@ async function buildResponse(
   verdict: Verdict,
   options: CalloutOptions,
 ): Promise<SignedResponse> {
-  const { by, authority } = options;
+  const { by } = options;
   const seconds = Math.floor(options.now() / 1000);
   const deny = (denial: Denial, cause?: unknown): SignedResponse => ({
     bytes: denyResponse(request, by, denialLine(denial), seconds),
@@ -136,7 +138,7 @@ async function buildResponse(
   if (verdict.kind === "deny") return deny(verdict.denial, verdict.cause);
   const bytes = allowResponse(request, by, verdict.userJwt, seconds);
   try {
-    const rechecked = await authority.recheck(verdict.stamp);
+    const rechecked = await verdict.recheck();
     return rechecked.ok ? { bytes } : deny(denials.moved(rechecked.code, rechecked.reason));
   } catch (cause) {
     return deny(denials.internal, cause);

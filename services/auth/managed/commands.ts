@@ -1,18 +1,21 @@
 /**
- * Handlers of the commands that daemons without signing keys call.
+ * Handlers of the commands with which other daemons obtain identities and credentials.
  *
- * Invariant: only the space's manager may act on agents, and only its workflow host on runs. Each is trusted to name
- * the caller that it serves; the permissions of that caller come from the ledger.
+ * Invariant: only the space's manager may act on agents, its workflow host on runs and its provisioner on endpoint
+ * instances. Each is trusted to name the caller that it serves; that caller's permissions come from the ledger.
  */
 import { setMaxListeners } from "node:events";
 import { AuthCommand as Name } from "../../../shared/grants/commands.ts";
 import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/grants/identity-grants.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import { recordLogin } from "../../../shared/ledger/serving/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/protocol/api/auth-contract.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
 import type { Handlers } from "../../../shared/serve/serve.ts";
 import { issueDaemonCredential } from "../../../shared/service/issue-credential.ts";
+import { nowSeconds } from "../../../shared/service/identity.ts";
+import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
 import type { ResumeEvent } from "../plane/operations.ts";
 import { enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
@@ -32,10 +35,16 @@ export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (eve
   const runRetirer = createRetirer(runDeps, onEvent, stopping.signal);
   const forAgent = restrictTo(deps, EndpointName.Manager);
   const forRun = restrictTo(deps, EndpointName.Workflow);
+  const forInstance = restrictTo(deps, EndpointName.Provisioner);
   const handlers = {
     [Name.DaemonCredential]: async (args, { caller }) => {
       await assertHoldsPlane(deps);
       return deps.lifecycleQueue(caller.uid, () => issueDaemonCredential(runDeps, caller, args));
+    },
+    [Name.InstanceLogin]: async (login, { caller }) => {
+      await forInstance(caller, login.instanceId, () => recordLogin(deps.ledger, login, "callout"));
+      const { file, authSigner: signer } = runDeps.keys;
+      return { jwt: instanceSentinel(deps.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }) };
     },
     [Name.AgentEnrol]: (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args)),
     [Name.AgentResume]: (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
@@ -61,7 +70,7 @@ function restrictTo(deps: PlaneDeps, daemon: EndpointName) {
   const enqueue = createKeyedTaskQueue();
   return async <T>({ principal: who }: Caller, key: string, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(who.owner) || who.actor !== daemon) {
-      throw denied(`${dotForm(who)} is not this space's ${daemon} daemon`, "use cotal spawn or cotal run");
+      throw denied(`${dotForm(who)} is not this space's ${daemon} daemon`, "send your request to that daemon");
     }
     return enqueue(key, () => assertHoldsPlane(deps).then(run));
   };

@@ -6,7 +6,9 @@
  * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
  * 3. A login checks the run again after recording its credential, so none is returned after a retirement.
  */
-import { type BuiltProfile, CredentialLifetime } from "../../../shared/grants/matrix.ts";
+import { UNLIMITED } from "../../../shared/broker/connection/self-minted-credential.ts";
+import { CredentialLifetime } from "../../../shared/grants/matrix.ts";
+import type { HolderScope } from "../../../shared/grants/row.ts";
 import { resolveCapabilities } from "../../../shared/ledger/capabilities.ts";
 import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
 import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
@@ -26,8 +28,9 @@ import type { ConnectionLimits } from "../../../shared/protocol/chat/space-setti
 import { CapabilityName, intersectCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
 import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../shared/protocol/ledger/run-rows.ts";
-import { type DaemonKeys, signerFor } from "../../../shared/service/keys.ts";
+import { signerFor } from "../../../shared/service/keys.ts";
 import { mintUser } from "../../../shared/trust/jwt.ts";
+import type { AuthKeys } from "../keys.ts";
 import { activationRequestFor } from "../plane/activation.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 import { intersectChannelLists, normalisePermissions } from "../plane/envelope.ts";
@@ -35,7 +38,7 @@ import { finishActorRetirement } from "../plane/retire.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 
-export type RunDeps = PlaneDeps & { readonly keys: DaemonKeys; readonly limits: () => ConnectionLimits };
+export type RunDeps = PlaneDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
 
 const readRun = (ledger: LedgerStore, actor: string) => readRow(ledger, "auth", runGrantKey(actor), RunGrantRow);
 const runEnded = () => denied("the run has ended or was never admitted", "start or resume a run");
@@ -105,32 +108,35 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const lifeSeconds = CredentialLifetime.OneShot;
   const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
   const scope = { space, holder, inboxNonce };
-  // The role only limits what the run's agents may hold. The run itself takes no requests.
-  const { role: _, ...granted } = lists;
-  const isJournal = takeoverId !== undefined;
-  if (!isJournal) await syncAcl(deps, run, lists);
-  const journalScope = { ...scope, runId, takeoverId };
-  const { jwt } = await mintUser<BuiltProfile>({
-    ...signerFor(keys, isJournal ? "store" : "front"),
-    profile: isJournal ? ("run-journal" as BuiltProfile) : "agent",
-    scope: isJournal
-      ? journalScope
-      : { ...scope, ...granted, ...(await resolveCapabilities(ledger, lists.capabilities)), serves: false },
+  const { jwt } = await mintUser<"agent" | "run-journal">({
+    ...(takeoverId === undefined
+      ? await prepareFrontLogin(deps, scope, lists)
+      : { ...signerFor(keys, "store"), profile: "run-journal", scope: { ...scope, runId }, limits: UNLIMITED }),
     userKey,
     expires,
-    limits: isJournal ? { subs: -1, payload: -1 } : deps.limits(),
   });
   await recordRootCredential(ledger, { ...holder, credentialId: userKey, expires });
   if ((await readRun(ledger, run.actor))?.value.state !== "active") throw runEnded();
   return { ...holder.principal, uid: run.uid, jwt, lifeSeconds };
 }
 
+/** The role is left out: it limits what the run's agents may hold, and the run itself takes no requests. */
+async function prepareFrontLogin(deps: RunDeps, holderScope: HolderScope, { role: _, ...lists }: RunCeiling) {
+  const [{ commands }] = await Promise.all([
+    resolveCapabilities(deps.ledger, lists.capabilities),
+    syncAcl(deps, holderScope, lists),
+  ]);
+  const scope = { ...holderScope, ...lists, commands, serves: false };
+  return { ...signerFor(deps.keys, "front"), profile: "agent", scope, limits: deps.limits() } as const;
+}
+
 /** Other daemons check mediated reads and capabilities against this row. */
-async function syncAcl({ ledger, now }: PlaneDeps, run: RunGrantRow, lists: RunCeiling): Promise<void> {
-  const key = ledgerKey.acl(run, run.uid);
+async function syncAcl({ ledger, now }: PlaneDeps, { holder }: HolderScope, lists: RunCeiling): Promise<void> {
+  const key = ledgerKey.acl(holder.principal, holder.uid);
   const { allowSubscribe, capabilities } = lists;
-  const credential = rootCredentialId(run.uid, 1);
-  const row: AclRow = { v: 1, name: run.actor, allowSubscribe, capabilities, durables: false, credential, at: now() };
+  const credential = rootCredentialId(holder.uid, 1);
+  const name = holder.principal.actor;
+  const row: AclRow = { v: 1, name, allowSubscribe, capabilities, durables: false, credential, at: now() };
   const found = await readRow(ledger, "acl", key, AclRow);
   if (found === undefined) await ledger.create("acl", key, row);
   else if (canonicalDigest({ ...found.value, at: row.at }) !== canonicalDigest(row)) {

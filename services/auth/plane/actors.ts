@@ -17,7 +17,11 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/bas
 import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
 import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
 import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
+import {
+  CapabilityName,
+  SERVE_CAPABILITY,
+  grantedCapabilities,
+} from "../../../shared/protocol/endpoint/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
@@ -33,6 +37,7 @@ import { activateForRetirement, tryActorRetirement, finishActorRetirement } from
 import { listFrozenGates } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
+import { hostedInstances } from "./disconnect.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {
@@ -161,7 +166,9 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
 
 async function applyToAcl(deps: PlaneDeps, row: ActorRow): Promise<NarrowedAcl> {
   const { owner, actor, lifecycleUid: uid } = row;
-  return { principal: { owner, actor }, uid, revision: await narrowAcl(deps, row, uid) };
+  const revision = await narrowAcl(deps, row, uid);
+  const instances = row.capabilities.includes(SERVE_CAPABILITY) ? [] : await hostedInstances(deps, uid);
+  return { principal: { owner, actor }, uid, revision, instances };
 }
 
 async function retireLifecycle(deps: PlaneDeps, who: Principal, { lifecycleUid: uid }: ActorRow): Promise<void> {

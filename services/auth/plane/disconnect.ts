@@ -1,6 +1,8 @@
 /** Disconnects the holders of revoked credentials (§13.1). */
+import { hostedLogins } from "../../../shared/ledger/serving/login.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
+import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
 /**
@@ -18,5 +20,15 @@ export async function disconnectHolders(
     ErrorCode.Unavailable,
     `cannot confirm that ${dotForm(unconfirmed.p)}, which held a revoked credential, was disconnected`,
     "try again when the delivery service is running",
+  );
+}
+
+/** The principals of the endpoint instances that a lifecycle hosts. */
+export async function hostedInstances(
+  { ledger, now }: Pick<PlaneDeps, "ledger" | "now">,
+  uid: string,
+): Promise<Principal[]> {
+  return (await hostedLogins(ledger, uid, now())).map(({ host, instanceId }) =>
+    servingPrincipal(host.owner, instanceId),
   );
 }

@@ -15,6 +15,8 @@ import type { PlaneDeps } from "./dependencies.ts";
 export type NarrowedAcl = {
   readonly principal: Principal;
   readonly uid: string;
+  /** Endpoint instances that the actor may no longer host. */
+  readonly instances: readonly Principal[];
   /** Revision of the ACL row. `undefined` if there is none, in which case no copies were ever written. */
   readonly revision: number | undefined;
 };
@@ -22,8 +24,9 @@ export type NarrowedAcl = {
 type Deps = Pick<PlaneDeps, "waitForCopySweep" | "endConnections">;
 
 export async function enforceNarrowing(deps: Deps, acl: NarrowedAcl): Promise<NarrowingProgress> {
-  const [copies, ended] = await Promise.all([awaitCopyRemoval(deps, acl), deps.endConnections(acl.principal)]);
-  return { copies, connections: ended ? "ended" : "pending" };
+  const disconnections = [acl.principal, ...acl.instances].map((who) => deps.endConnections(who));
+  const [copies, ...ended] = await Promise.all([awaitCopyRemoval(deps, acl), ...disconnections]);
+  return { copies, connections: ended.every(Boolean) ? "ended" : "pending" };
 }
 
 export async function awaitCopyRemoval(

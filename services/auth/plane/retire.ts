@@ -18,7 +18,7 @@ import {
   completeRetirement,
   managedRetirementOpId,
 } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { disconnectHolders } from "./disconnect.ts";
+import { disconnectHolders, hostedInstances } from "./disconnect.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
@@ -57,11 +57,14 @@ export async function startActorRetirement(
   });
 }
 
-/** Closes the connections of a lifecycle whose gate is frozen, and reports what remains. */
+/** Closes the connections of a lifecycle whose gate is frozen, and of the instances it hosts. Reports what remains. */
 export async function disconnectLifecycle(deps: PlaneDeps, who: Principal, uid: string): Promise<PrincipalConnections> {
   // `generation` counts how often the gate has opened. If it never has, no credential was issued.
   const gate = await readGate(deps.ledger, uid);
-  return gate?.value.generation === 0 ? { kind: "none" } : deps.evictAndVerify(who);
+  if (gate?.value.generation === 0) return { kind: "none" };
+  const holders = [who, ...(await hostedInstances(deps, uid))];
+  const results = await Promise.all(holders.map((holder) => deps.evictAndVerify(holder)));
+  return results.find(({ kind }) => kind !== "none") ?? { kind: "none" };
 }
 
 /**

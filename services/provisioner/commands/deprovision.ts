@@ -5,6 +5,7 @@
  */
 import { frontiersOf, removeLifecycleResources } from "../../../shared/broker/consumers/lifecycle-cleanup.ts";
 import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
+import { hostedLogins } from "../../../shared/ledger/serving/login.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm, generateNonce, principal } from "../../../shared/protocol/base/principals.ts";
 import type {
@@ -26,7 +27,8 @@ export async function deprovision(
   const target = resolvePrincipal(keys.ownerSecret, args);
   if (isDaemon(keys.ownerSecret, context.space, target)) throw cannotRetireDaemon(target);
   const { uid, opId, users } = await beginRetirement(ledger, target, `retire-${generateNonce(context.random)}`);
-  return { principal: dotForm(target), uid, opId, users: [...users] };
+  const hosted = (await hostedLogins(ledger, uid, context.now())).map(({ userKey }) => userKey);
+  return { principal: dotForm(target), uid, opId, users: [...users, ...hosted] };
 }
 
 /** `owner` is a `u_…` token, or a label such as `acme` from which one is derived. */

@@ -8,6 +8,8 @@ import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { ServingAnswer, type ServingArgs } from "../../../shared/protocol/api/auth-shapes.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import type { OneShotCall } from "../../../shared/service/calls.ts";
+import { InstanceLoginAnswer } from "../../../shared/protocol/api/identity-shapes.ts";
+import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
@@ -34,6 +36,10 @@ export function remoteServingLedger(send: OneShotCall): ServingLedger {
       return { gates, unreadable, ...(next === undefined ? {} : { cursor: next }) };
     },
   };
+}
+
+export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
+  return InstanceLoginAnswer.parse(await send(EndpointName.Auth, AuthCommand.InstanceLogin, login, DEADLINE_MS)).jwt;
 }
 
 const unexpectedResponse = (message: string) =>

@@ -5,15 +5,14 @@
  * governance head, spec and status, open the gate, then record and return the credential. Every step is idempotent.
  *
  * Invariants
- * 1. The name, contract and credential size are validated before the first write.
+ * 1. The name, contract and key are validated before the first write.
  * 2. The owner comes from the request subject. The caller supplies only its contract and key.
  * 3. Registrations are rate-limited per owner, because each leaves permanent rows.
- * 4. A credential covers only the registered commands of one instance and epoch. It expires within minutes, because
- *    daemons cannot revoke a JWT.
+ * 4. A credential covers one instance and epoch. It expires within minutes, because only a space with sign-in can
+ *    revoke it without the operator key.
  */
 import { createHash } from "node:crypto";
 import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { Account } from "../../../shared/grants/row.ts";
 import {
   CotalError,
   ErrorCode,
@@ -23,7 +22,7 @@ import {
   withOutcome,
   RETRY_AFTER,
 } from "../../../shared/protocol/base/errors.ts";
-import { dotForm, generateLifecycleUid, encodeToken } from "../../../shared/protocol/base/principals.ts";
+import { generateLifecycleUid, encodeToken } from "../../../shared/protocol/base/principals.ts";
 import type { FetchArtifact } from "../../../shared/protocol/contract/closure.ts";
 import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
@@ -34,10 +33,10 @@ import type {
   ServiceRegisterArgs,
   ServiceRenewArgs,
 } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
-import { mintUser } from "../../../shared/trust/jwt.ts";
+import { mintInstanceJwt } from "../../../shared/trust/instance-jwt.ts";
 import { publishArtifacts } from "../artifacts.ts";
 import type { Serving, SpaceContext } from "../context.ts";
 import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
@@ -48,7 +47,7 @@ import { readSubmittedContract } from "./submitted-contract.ts";
 
 export async function registerService(
   context: SpaceContext,
-  { principal: { owner } }: Caller,
+  { principal: { owner, actor }, uid }: Caller,
   { endpoint, instanceId: requestedId, userKey, clusterDigests, artifacts }: ServiceRegisterArgs,
 ): Promise<RegisterAnswer> {
   assertCustomEndpointName(endpoint);
@@ -60,9 +59,9 @@ export async function registerService(
   const { submitted, commands } = await preflight(async () => {
     const contract = await readSubmittedContract(clusterDigests, artifacts, published);
     const names = contract.commands.map(({ name }) => name);
-    // A trial mint, which throws if the credential would be too large. Its result is discarded.
+    // A trial mint, which throws if the key or a command is invalid. Its result is discarded.
     if (serving !== undefined)
-      await mint(context, serving, { ...WORST_CASE, endpoint, owner, userKey, commands: names });
+      await mint(context, serving, { ...WORST_CASE, endpoint, host: { owner, actor, uid }, userKey, commands: names });
     await checkGovernanceHead(context, { spec, submitted: contract, published });
     return { submitted: contract, commands: names };
   });
@@ -81,7 +80,7 @@ export async function registerService(
   const answer = { registrationRevision, instanceId, epoch };
   if (serving === undefined) return answer;
   await serving.ledger.open({ ...pending, endpoint, registrationRevision });
-  const mintInput = { endpoint, owner, userKey, commands, instanceId, epoch };
+  const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
 }
 
@@ -109,7 +108,7 @@ async function preflight<T>(check: () => Promise<T>): Promise<T> {
 /** Issues a new credential for the same instance, epoch and contract. */
 export async function renewService(
   context: SpaceContext,
-  { principal: { owner } }: Caller,
+  { principal: { owner, actor }, uid }: Caller,
   { endpoint, instanceId, epoch, userKey }: ServiceRenewArgs,
 ): Promise<RegisterAnswer> {
   assertCustomEndpointName(endpoint);
@@ -134,59 +133,33 @@ export async function renewService(
   const published = artifactFetcher(context);
   const clusters = await Promise.all(found.spec.clusterDigests.map((digest) => fetchCluster(digest, published)));
   const commands = clusters.flatMap((cluster) => cluster.commands.map(({ name }) => name));
-  const mintInput = { endpoint, owner, userKey, commands, instanceId, epoch };
+  const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
 }
 
-type MintInput = {
-  readonly endpoint: string;
-  readonly owner: string;
-  readonly userKey: string;
-  readonly commands: readonly string[];
-  readonly instanceId: string;
-  readonly epoch: number;
-};
+type MintInput = Omit<InstanceLogin, "inboxNonce" | "expires">;
 
 /** The longest possible values, for the trial mint that runs before the real ones are known. */
-const WORST_CASE = { instanceId: "x".repeat(32), epoch: Number.MAX_SAFE_INTEGER };
+const WORST_CASE = {
+  instanceId: "x".repeat(32),
+  epoch: Number.MAX_SAFE_INTEGER,
+  inboxNonce: "x".repeat(26),
+  expires: 1,
+};
 
 async function recordAndMint(context: SpaceContext, serving: Serving, mintInput: MintInput): Promise<ServeCredential> {
   const expires = Math.floor(context.now() / 1000) + serving.lifeSeconds;
-  const { endpoint, owner, instanceId, epoch, userKey } = mintInput;
-  await serving.ledger.enter({ endpoint, owner, instanceId, epoch, userKey, expires });
-  return mint(context, serving, mintInput, expires);
-}
-
-async function mint(
-  context: SpaceContext,
-  { accountKey, signer, lifeSeconds }: Serving,
-  { endpoint, owner, instanceId, epoch, userKey, commands }: MintInput,
-  expires = Math.floor(context.now() / 1000) + lifeSeconds,
-): Promise<ServeCredential> {
+  const { endpoint, host, instanceId, epoch, userKey } = mintInput;
   // Derived from the key, so that a renewed credential keeps its inbox.
   const inboxNonce = encodeToken(createHash("sha256").update(userKey).digest(), 26);
-  const who = servingPrincipal(owner, instanceId);
-  const { jwt } = await mintUser({
-    profile: "service",
-    scope: {
-      space: context.space,
-      holder: { principal: who, uid: instanceId },
-      inboxNonce,
-      instanceId,
-      epoch,
-      endpoint,
-      commands,
-    },
-    account: Account.Front,
-    accountKey,
-    signer,
-    userKey,
-    expires,
-    limits: context.settings.limits.agent,
-    name: dotForm(who),
-  });
-  return { jwt, inboxNonce, expires };
+  const login = { ...mintInput, inboxNonce, expires };
+  const calloutJwt = await serving.recordLogin(login);
+  await serving.ledger.enter({ endpoint, owner: host.owner, instanceId, epoch, userKey, expires });
+  return { jwt: calloutJwt ?? (await mint(context, serving, login)), inboxNonce, expires };
 }
+
+const mint = ({ space, settings }: SpaceContext, { accountKey, signer }: Serving, login: InstanceLogin) =>
+  mintInstanceJwt(login, { space, accountKey, signer, limits: settings.limits.agent });
 
 /** An open space has no authentication, so any caller can take over an instance at a new epoch. */
 async function beginInOpenSpace(context: SpaceContext, endpoint: string, requestedId: string | undefined) {

@@ -30,7 +30,7 @@ import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
 import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
 
-/** The most commands whose permissions fit in an endpoint instance's credential. */
+/** Each command costs an instance six subscriptions. */
 const MAX_COMMANDS = 12 * 16;
 
 /** Two per command, with the remainder for attributes and events. */

@@ -67,7 +67,8 @@ export function ownUsers(): OwnUsers {
   };
 }
 
-const UNLIMITED = { subs: -1, payload: -1 };
+/** The connection limits of a daemon. */
+export const UNLIMITED = { subs: -1, payload: -1 };
 
 export async function ownCredential<Name extends BuiltProfile>(
   options: OwnCredentialOptions<Name>,

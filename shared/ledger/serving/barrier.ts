@@ -1,13 +1,14 @@
 /**
  * The takeover barrier for endpoint instances: confirms that the previous process can no longer serve (§13.1).
  *
- * Revoking a JWT requires signing account claims, which no daemon may do. An instance's credentials therefore last only
- * minutes. The barrier throws until they have expired, which every server enforces, and their holder is confirmed
- * disconnected. A new instance can register without waiting.
+ * The auth callout rejects a revoked credential at once, so the barrier only has to close its connections. A JWT that
+ * the broker accepts directly, as in a static space, cannot be revoked by any daemon. The barrier throws until it has
+ * expired. A new instance can register without waiting.
  */
 import { CotalError, ErrorCode, Outcome, RETRY_AFTER } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../protocol/base/principals.ts";
 import type { PrincipalConnections } from "../../broker/cluster/principal-connections.ts";
+import { directExpiry } from "./login.ts";
 import type { ServingLedgerDeps } from "./types.ts";
 
 export type BarrierDeps = {
@@ -23,14 +24,14 @@ const CLOCK_SKEW_MS = 5_000;
 const DISCONNECT_RETRY_MS = 1_000;
 
 export function expiryBarrier({ evictAndVerify, now }: BarrierDeps): ServingLedgerDeps["barrier"] {
-  return async (holder, revoked) => {
+  return async (holder, revoked, login) => {
     if (revoked.some(({ exp }) => exp === 0)) {
       throw new CotalError(ErrorCode.FailedPrecondition, "the predecessor has a credential that never expires", {
         outcome: Outcome.NotExecuted,
         next: "register a new instance",
       });
     }
-    const expiresAt = Math.max(0, ...revoked.map(({ exp }) => exp * 1000)) + CLOCK_SKEW_MS;
+    const expiresAt = Math.max(0, ...revoked.map((row) => directExpiry(row, login) * 1000)) + CLOCK_SKEW_MS;
     if (revoked.length > 0 && expiresAt > now()) {
       throw new CotalError(
         ErrorCode.FailedPrecondition,

@@ -22,6 +22,7 @@ import {
 } from "../../protocol/ledger/endpoint-rows.ts";
 import { readReservation, reserve } from "../lifecycle/reservation.ts";
 import { instanceActivationId, startedCurrentEpoch, instanceReplacedError, instanceTakeoverId } from "./keys.ts";
+import { readLogin } from "./login.ts";
 import type { BeginRequest, PendingRegistration, OpenRequest, ServingLedgerDeps } from "./types.ts";
 import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow, parseLedgerRow } from "../store.ts";
 
@@ -136,7 +137,8 @@ async function takeOver(
   const isOwnOperation = value.op.opId === (kind === "activation" ? instanceActivationId(userKey) : opId);
   // Shut out the previous process. There is none if the caller is resuming its own first registration.
   if (!(isOwnOperation && kind === "activation")) {
-    await deps.barrier(servingPrincipal(owner, instanceId), await revokeAll(deps, request, instanceId, gate));
+    const revoked = await revokeAll(deps, request, instanceId, gate);
+    await deps.barrier(servingPrincipal(owner, instanceId), revoked, (await readLogin(ledger, instanceId))?.value);
   }
   if (isOwnOperation) return pending;
   // Complete the other process's stalled operation, then start this one (invariant 1).

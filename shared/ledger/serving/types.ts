@@ -1,6 +1,7 @@
 /** The ledger interface for endpoint registration, and its dependencies (§13.1). */
 import type { Principal, RandomBytes } from "../../protocol/base/principals.ts";
 import type { EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.ts";
+import type { InstanceLoginRow } from "../../protocol/ledger/login-rows.ts";
 import type { GatePage, HeldEndpointGates } from "./frozen-gates.ts";
 import type { LedgerStore } from "../store.ts";
 
@@ -10,7 +11,11 @@ export type ServingLedgerDeps = {
   /** Identity key of the account that clients connect to. */
   readonly accountKey: string;
   /** Throws until these credentials are confirmed unusable and their holder disconnected. */
-  readonly barrier: (holder: Principal, revoked: readonly EndpointCredentialRow[]) => Promise<void>;
+  readonly barrier: (
+    holder: Principal,
+    revoked: readonly EndpointCredentialRow[],
+    login?: InstanceLoginRow,
+  ) => Promise<void>;
   /** Reads a page of instance gates from the leader. */
   readonly gatePage: (cursor: number | undefined) => Promise<GatePage>;
   /** Epoch milliseconds. */

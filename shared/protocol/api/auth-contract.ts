@@ -1,5 +1,6 @@
 /** Contract of the `auth` endpoint: actor management, and ledger writes on behalf of other daemons. */
 import { defineCluster } from "../contract/declare.ts";
+import { InstanceLogin } from "../ledger/login-rows.ts";
 import * as shape from "./auth-shapes.ts";
 import * as identity from "./identity-shapes.ts";
 
@@ -20,6 +21,7 @@ export const AUTH_CLUSTER = defineCluster({
     { name: "operation-list", ...read, input: shape.OperationListArgs, output: shape.OperationListAnswer },
     { name: "daemon-enter", ...write, input: shape.DaemonEnterArgs, output: shape.DaemonEnterAnswer },
     { name: "serving", ...write, input: shape.ServingArgs, output: shape.ServingAnswer },
+    { name: "instance-login", ...write, input: InstanceLogin, output: identity.InstanceLoginAnswer },
     { name: "enrol", ...write, input: shape.EnrolArgs, output: shape.EnrolAnswer },
     { name: "chat-open", ...write, input: shape.ChatOpenArgs, output: shape.ChatOpenAnswer },
     {

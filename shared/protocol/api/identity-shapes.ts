@@ -1,4 +1,4 @@
-/** Schemas of the commands with which a daemon that has no signing keys obtains identities and credentials (§13.1). */
+/** Schemas of the commands with which other daemons obtain identities and credentials (§13.1). */
 import { z } from "zod";
 import { ID_TOKEN, USER_NKEY } from "../base/grammar.ts";
 import { RequestedCapabilities } from "../endpoint/capabilities.ts";
@@ -68,3 +68,6 @@ export const RunLoginAnswer = z.looseObject({ ...issuedJwt, ...LifecycleRef.shap
 export type RunLoginAnswer = z.infer<typeof RunLoginAnswer>;
 
 export const Retired = z.looseObject({});
+
+/** A JWT that directs an endpoint instance's logins to the auth callout. */
+export const InstanceLoginAnswer = z.looseObject({ jwt: z.string() });

@@ -17,6 +17,7 @@ export type FamilyBucket = "auth" | "records" | "acl" | "sessions" | "issued" | 
 export const AUTH_FAMILIES = {
   gate: "kept", // Whether a lifecycle may get credentials.
   epgate: "kept", // The same for an endpoint instance.
+  eplogin: "kept", // An endpoint instance's host and latest credential.
   srcgate: "kept", // The same for a handle.
   servicename: "kept", // Who owns an endpoint name.
   servicepolicy: "kept", // Reserved by the specification; not written yet.

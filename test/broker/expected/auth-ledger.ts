@@ -3,7 +3,7 @@ import { type Expected, ISSUED_FAMILIES, type Who, allStreams, dot, pub, sub } f
 
 const LEDGER = ["gate", "cred", "stage", "actor", "natkey", "rungrant", "chatholder", "chatowner", "chatsession"];
 /** Endpoint ownership, and instance gates and credentials. */
-const SERVING = ["servicename", "epgate", "epcred"];
+const SERVING = ["servicename", "epgate", "epcred", "eplogin"];
 /** Gates of handles, and what was redeemed under each. */
 const SOURCES = ["srcgate", "bysrc"];
 const FAMILIES = [...LEDGER, ...SERVING, ...SOURCES];

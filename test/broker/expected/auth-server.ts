@@ -28,6 +28,7 @@ const COMMANDS = [
   "operation-list",
   "daemon-enter",
   "serving",
+  "instance-login",
   "enrol",
   "chat-open",
   "daemon-credential",

@@ -12,7 +12,7 @@ export function ledger(who: Who): Expected[] {
         ...own.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.MSG.GET.${stream}`)),
         ...pub(`$KV.cotal_auth_${s}.gate.>`, `$KV.cotal_auth_${s}.cred.>`, `$KV.cotal_auth_${s}.stage.>`),
         // Handle gates and redemptions, endpoint ownership, and instance gates and credentials.
-        ...["srcgate", "bysrc", "servicename", "epgate", "epcred"].flatMap((family) =>
+        ...["srcgate", "bysrc", "servicename", "epgate", "epcred", "eplogin"].flatMap((family) =>
           pub(`$KV.cotal_auth_${s}.${family}.>`),
         ),
         ...ISSUED_FAMILIES.flatMap((family) => pub(`$KV.cotal_issued_${s}.${family}.>`)),

@@ -20,7 +20,7 @@ export function registrar(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...callsOf("auth", who, "daemon-enter", "serving")],
+      must: [...callerMust(who), ...callsOf("auth", who, "daemon-enter", "serving", "instance-login")],
       deny: callerDeny(who),
       mustNot: beyondEntering(who),
     },

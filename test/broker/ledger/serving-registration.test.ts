@@ -105,6 +105,7 @@ function servingOf(ledger: MemoryLedger, over: Partial<Parameters<typeof serving
     accountKey: account.publicKey,
     signer: account,
     lifeSeconds: 600,
+    recordLogin: () => Promise.resolve(undefined),
     ownerOf: (text) => text,
   };
 }
@@ -326,9 +327,9 @@ describe("a registration", () => {
     expect((await failure(register(context, { endpoint, userKey: `U${"A".repeat(55)}`, contract: ONE }))).code).toBe(
       "bad-request",
     );
-    const commands = Array.from({ length: 192 }, (_, at) => ({ ...list, name: `${"c".repeat(28)}${at}` }));
+    const commands = Array.from({ length: 193 }, (_, at) => ({ ...list, name: `${"c".repeat(28)}${at}` }));
     const error = await failure(register(context, { endpoint, userKey: key(), contract: contractOf(1, commands) }));
-    expect(error.code).toBe("resource-exhausted");
+    expect(error.code).toBe("contract-invalid");
     expect([ledger.writes.length, context.writer.count()]).toEqual([before, 0]);
   });
 

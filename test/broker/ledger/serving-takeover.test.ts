@@ -1,6 +1,6 @@
 /** A predecessor that ignores a takeover is found by its ledger name and fenced before its successor serves (§13.1). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { leaderLast } from "../../../shared/broker/storage/reads.ts";
 import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
@@ -8,7 +8,7 @@ import { compileContract } from "../../../shared/protocol/contract/contract.ts";
 import { describeFor } from "../../../shared/protocol/contract/descriptor.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
 import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
-import { RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
 import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { readUserJwt } from "../../../shared/trust/jwt.ts";
 import { newKey } from "../../../shared/trust/keys.ts";
@@ -20,6 +20,8 @@ import { tap } from "../../support/probe.ts";
 import type { Sessions } from "../../support/sessions.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
+import { hostEndpoint } from "../../../shared/endpoint/index.ts";
+import { manyCommands } from "../../support/signed-in-hosts.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
@@ -114,4 +116,20 @@ test("W131.07 W131L.08 W132.12 a predecessor can neither receive nor reply once 
     expect(seen?.found).toBeLessThan(2);
     return seen?.state === "live" || `it is ${seen?.state}`;
   });
+});
+
+test("a static credential serves the maximum of 192 commands", async () => {
+  const hosted = manyCommands(192);
+  await space.call("endpoint-assign", { endpoint: hosted.endpoint, owner: "acme" });
+  const options = { servers: [space.url], credentials: { kind: "static", text: service.text } } as const;
+  const host = await hostEndpoint(options, { ...hosted, publicDescriptor: true });
+  onTestFinished(() => host.drain());
+  await expect(host.session.endpoints.resolve(hosted.endpoint, "command-191")).resolves.toBeDefined();
+});
+
+test("deprovisioning an actor also revokes the keys of its instances", async () => {
+  const { userKey } = await stubborn();
+  const answer = await space.call("deprovision", { owner: "acme", actor: "clock" });
+  expect(DeprovisionAnswer.parse(answer).users).toContain(userKey);
+  await expect(stubborn()).rejects.toMatchObject({ code: "failed-precondition" });
 });

@@ -571,6 +571,7 @@ describe("the daemons' profiles", () => {
         "pub $KV.cotal_auth_main.servicename.>",
         "pub $KV.cotal_auth_main.epgate.>",
         "pub $KV.cotal_auth_main.epcred.>",
+        "pub $KV.cotal_auth_main.eplogin.>",
         "pub $KV.cotal_records_main.uid.>",
         "pub $KV.cotal_records_main.lifecycle.>",
         "pub $KV.cotal_records_main.frontier.>",
@@ -599,7 +600,7 @@ describe("the daemons' profiles", () => {
         ...["gate", "cred", "stage", "actor", "natkey", "rungrant", "chatholder", "chatowner", "chatsession"].map(
           (family) => `pub $KV.cotal_auth_main.${family}.>`,
         ),
-        ...["srcgate", "bysrc", "servicename", "epgate", "epcred"].map(
+        ...["srcgate", "bysrc", "servicename", "epgate", "epcred", "eplogin"].map(
           (family) => `pub $KV.cotal_auth_main.${family}.>`,
         ),
         "pub $KV.cotal_auth_main.plane",

@@ -1,0 +1,92 @@
+/**
+ * Records which actor hosts an endpoint instance, so that revoking the actor also shuts out the instance (§13.1).
+ *
+ * Invariants
+ * 1. The rows are written before the credential row, and authorise nothing without it.
+ * 2. The host's gate is read after they are written. A retirement freezes that gate before it lists the instances, so
+ *    either it finds the rows or no credential is handed out.
+ */
+import { mapConcurrent } from "../../async/map-concurrent.ts";
+import { retryOnConflict } from "../../broker/errors.ts";
+import { dotForm } from "../../protocol/base/principals.ts";
+import {
+  EndpointCredentialRow,
+  EndpointGateRow,
+  endpointKey,
+  servingPrincipal,
+} from "../../protocol/ledger/endpoint-rows.ts";
+import { type InstanceLogin, InstanceLoginRow, loginKey } from "../../protocol/ledger/login-rows.ts";
+import { gateClosedError } from "../lifecycle/activation.ts";
+import { LEDGER_CONCURRENCY, type LedgerStore, readRow } from "../store.ts";
+import { readGate, readHead } from "../transitions.ts";
+import { instanceReplacedError, startedCurrentEpoch } from "./keys.ts";
+
+const MAX_ATTEMPTS = 8;
+const CLOCK_SKEW_SECONDS = 60;
+
+/** Whether the broker accepts the JWT by itself, or asks the auth callout at every connect. */
+type Admission = "direct" | "callout";
+
+export const readLogin = (ledger: LedgerStore, instanceId: string) =>
+  readRow(ledger, "auth", loginKey.instance(instanceId), InstanceLoginRow);
+
+/** Throws `expired` unless the key started the instance's current epoch. */
+export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
+  await retryOnConflict(MAX_ATTEMPTS, () => writeRows(ledger, login, admission));
+  const gate = (await readGate(ledger, login.host.uid))?.value;
+  if (gate?.state !== "open") throw gateClosedError(login.host, gate);
+}
+
+async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
+  const { endpoint, instanceId, userKey, host } = login;
+  const indexKey = loginKey.hosted(host.uid, instanceId);
+  // Read this before the gate, so that the compare-and-set cannot overwrite a successor's row.
+  const found = await readLogin(ledger, instanceId);
+  const [gate, credential, head, index] = await Promise.all([
+    readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),
+    readRow(ledger, "auth", endpointKey.cred(endpoint, instanceId, userKey), EndpointCredentialRow),
+    readHead(ledger, host),
+    ledger.read("auth", indexKey),
+  ]);
+  const previous = found?.value.epoch === login.epoch ? found.value : undefined;
+  const isCurrent = isOpenFor(gate?.value, login) && (await startedCurrentEpoch({ ledger }, gate.value, login));
+  if (!isCurrent || (previous !== undefined && previous.host.uid !== host.uid)) {
+    throw instanceReplacedError(endpoint, instanceId);
+  }
+  const expires = Math.max(login.expires, previous?.expires ?? 0);
+  const earlierDirect = credential === undefined ? 0 : directExpiry(credential.value, previous);
+  const row: InstanceLoginRow = {
+    v: 1,
+    ...login,
+    expires,
+    hostCredentialId: head?.value.currentCredentialId ?? "",
+    directExpires: Math.max(earlierDirect, admission === "direct" ? expires : 0),
+  };
+  if (index.kind === "absent") await ledger.create("auth", indexKey, { v: 1 });
+  const key = loginKey.instance(instanceId);
+  await (found === undefined ? ledger.create("auth", key, row) : ledger.cas("auth", key, row, found.revision));
+}
+
+export function isOpenFor(gate: EndpointGateRow | undefined, login: InstanceLogin): gate is EndpointGateRow {
+  const holder = dotForm(servingPrincipal(login.host.owner, login.instanceId));
+  return gate?.state === "open" && gate.processEpoch === login.epoch && gate.principal === holder;
+}
+
+/** Until when the credential works even if it is revoked, in Unix seconds. 0 if revocation takes effect at once. */
+export function directExpiry(credential: EndpointCredentialRow, login: InstanceLoginRow | undefined): number {
+  if (login === undefined) return credential.exp;
+  // The takeover that ended its epoch has already waited for it.
+  if (credential.processEpoch < login.epoch) return 0;
+  // An earlier version issues direct JWTs and does not update the login row.
+  const isCovered = credential.credentialId === login.userKey && credential.exp <= login.expires;
+  return isCovered ? login.directExpires : credential.exp;
+}
+
+/** The unexpired credentials of the instances that a lifecycle hosts. `now` is in epoch milliseconds. */
+export async function hostedLogins(ledger: LedgerStore, hostUid: string, now: number): Promise<InstanceLoginRow[]> {
+  const keys = await ledger.keys("auth", loginKey.hosted(hostUid, "*"));
+  const rows = await mapConcurrent(keys, LEDGER_CONCURRENCY, (key) => readLogin(ledger, key.split(".").at(-1) ?? ""));
+  return rows.flatMap((row) =>
+    row?.value.host.uid === hostUid && row.value.expires + CLOCK_SKEW_SECONDS > now / 1000 ? [row.value] : [],
+  );
+}

@@ -1,0 +1,36 @@
+/** Ledger rows that tie an endpoint instance's credential to the actor that hosts it (§13.1). */
+import { z } from "zod";
+import { COMMAND_TOKEN, LIFECYCLE_UID, USER_NKEY } from "../base/grammar.ts";
+import { isEndpointName } from "../endpoint/names.ts";
+import { LifecycleRef } from "./run-rows.ts";
+
+/** Everything that an instance's JWT is minted from. */
+export const InstanceLogin = z.strictObject({
+  endpoint: z.string().refine(isEndpointName),
+  instanceId: z.string().regex(LIFECYCLE_UID),
+  epoch: z.int().positive(),
+  commands: z.array(z.string().regex(COMMAND_TOKEN)),
+  userKey: z.string().regex(USER_NKEY),
+  inboxNonce: z.string(),
+  /** Unix seconds. */
+  expires: z.int().positive(),
+  /** The actor that registered the instance. */
+  host: LifecycleRef,
+});
+export type InstanceLogin = z.infer<typeof InstanceLogin>;
+
+/** The instance's latest credential. */
+export const InstanceLoginRow = InstanceLogin.extend({
+  v: z.literal(1),
+  /** The host's root credential. Replacing that one invalidates this one. */
+  hostCredentialId: z.string(),
+  /** Expiry of the key's last JWT that the broker accepts without the auth callout, or 0. */
+  directExpires: z.int().nonnegative(),
+});
+export type InstanceLoginRow = z.infer<typeof InstanceLoginRow>;
+
+/** Keys in the auth bucket. The `hosted` rows are an index and have no content. */
+export const loginKey = {
+  instance: (instanceId: string) => `eplogin.instance.${instanceId}`,
+  hosted: (hostUid: string, instanceId: string) => `eplogin.host.${hostUid}.${instanceId}`,
+} as const;
