@@ -37,23 +37,28 @@ import { activateForRetirement, tryActorRetirement, finishActorRetirement } from
 import { listFrozenGates } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
-import { hostedInstances } from "./disconnect.ts";
+import { disconnectExcessAgents, hostedInstances } from "./disconnect.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {
     await assertHoldsPlane(deps);
     return retryLedgerConflicts(deps, run);
   };
+  /** Waits for `work`, and meanwhile disconnects the agents that the change leaves with more than their spawner. */
+  const withAgents = async <T>({ owner }: Principal, work: Promise<T>): Promise<T> =>
+    (await Promise.all([work, disconnectExcessAgents(deps, owner)]))[0];
   return {
     grant: async (grant) => {
       const { actor, narrowed } = await writeAsPlaneHolder(async () =>
         grantOnce(deps, grant, await readActor(deps.ledger, principal(grant.owner, grant.actor))),
       );
-      return narrowed === undefined ? actor : { ...actor, narrowing: await enforceNarrowing(deps, narrowed) };
+      return narrowed === undefined
+        ? actor
+        : { ...actor, narrowing: await withAgents(actor, enforceNarrowing(deps, narrowed)) };
     },
     narrow: async (who, lists) => {
       const { actor, narrowed } = await writeAsPlaneHolder(() => narrowOnce(deps, who, lists));
-      return { ...actor, narrowing: await enforceNarrowing(deps, narrowed) };
+      return { ...actor, narrowing: await withAgents(who, enforceNarrowing(deps, narrowed)) };
     },
     revoke: async (who) => {
       const narrowed = await writeAsPlaneHolder(() => revokeOnce(deps, who));
@@ -61,13 +66,13 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
       // Waiting for the delivery service is slow, so it is outside the retry loop. New connections are already denied.
       const [copies, retirement] = await Promise.all([
         awaitCopyRemoval(deps, narrowed),
-        tryActorRetirement(deps, who, uid),
+        withAgents(who, tryActorRetirement(deps, who, uid)),
       ]);
       return { uid, copies, ...retirement };
     },
     retire: async (who, uid) => {
       await writeAsPlaneHolder(() => revokeIfCurrent(deps, who, uid));
-      return retireRevoked(deps, who, uid);
+      return withAgents(who, retireRevoked(deps, who, uid));
     },
     retireRevoked: (who, uid) => retireRevoked(deps, who, uid),
     takeOver: async (who, uid, epoch) => {

@@ -1,8 +1,12 @@
 /** Disconnects the holders of revoked credentials (§13.1). */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { hostedLogins } from "../../../shared/ledger/serving/login.ts";
+import { LEDGER_CONCURRENCY } from "../../../shared/ledger/store.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
+import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
 /**
@@ -31,4 +35,18 @@ export async function hostedInstances(
   return (await hostedLogins(ledger, uid, now())).map(({ host, instanceId }) =>
     servingPrincipal(host.owner, instanceId),
   );
+}
+
+/**
+ * Closes the connections of an owner's managed agents that their ancestors' grants no longer permit. If that cannot be
+ * confirmed, those connections still end when their bearer expires.
+ */
+export async function disconnectExcessAgents({ ledger, endConnections }: PlaneDeps, owner: string): Promise<void> {
+  const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
+  await mapConcurrent(keys, LEDGER_CONCURRENCY, async (key) => {
+    const raw = await ledger.read("auth", key);
+    const row = raw.kind === "value" ? ActorRow.safeParse(raw.value).data : undefined;
+    if (row?.state !== "active" || row.kind !== "managed") return;
+    if ((await delegationViolation(ledger, row)) !== undefined) await endConnections({ owner, actor: row.actor });
+  });
 }

@@ -24,8 +24,9 @@ export type NarrowedAcl = {
 type Deps = Pick<PlaneDeps, "waitForCopySweep" | "endConnections">;
 
 export async function enforceNarrowing(deps: Deps, acl: NarrowedAcl): Promise<NarrowingProgress> {
+  const removal = awaitCopyRemoval(deps, acl);
   const disconnections = [acl.principal, ...acl.instances].map((who) => deps.endConnections(who));
-  const [copies, ...ended] = await Promise.all([awaitCopyRemoval(deps, acl), ...disconnections]);
+  const [copies, ...ended] = await Promise.all([removal, ...disconnections]);
   return { copies, connections: ended.every(Boolean) ? "ended" : "pending" };
 }
 

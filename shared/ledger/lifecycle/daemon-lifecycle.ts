@@ -5,6 +5,7 @@ import { activate } from "./activation.ts";
 import type { LedgerStore } from "../store.ts";
 import { canonicalDigest } from "../../protocol/base/canonical.ts";
 import { type Principal, dotForm, principal } from "../../protocol/base/principals.ts";
+import type { EndpointName } from "../../protocol/endpoint/names.ts";
 import { systemOwner } from "../../trust/owner.ts";
 
 export type Holder = { readonly principal: Principal; readonly uid: string };
@@ -13,7 +14,7 @@ export type Holder = { readonly principal: Principal; readonly uid: string };
 const DAEMONS = [...DAEMON_NAMES, "ledger", "auth_ledger"] as const;
 export type DaemonActor = (typeof DAEMONS)[number];
 
-export function daemonPrincipal(secret: Uint8Array, space: string, actor: DaemonActor): Principal {
+export function daemonPrincipal(secret: Uint8Array, space: string, actor: DaemonActor | EndpointName): Principal {
   return principal(systemOwner(secret, space), actor);
 }
 

@@ -1,0 +1,228 @@
+/** The identities of managed agents, workflow runs and the local user, on an in-memory ledger. */
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { managedCommands } from "../../../services/auth/managed/commands.ts";
+import type { RunDeps } from "../../../services/auth/managed/runs.ts";
+import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
+import { upgradeDeveloperGrant } from "../../../services/auth/plane/developer.ts";
+import { resumeRetirements } from "../../../services/auth/plane/operations.ts";
+import type { AgentEnrolArgs, AgentRef, RunAdmitArgs } from "../../../shared/protocol/api/identity-shapes.ts";
+import { DEFAULT_LIMITS } from "../../../shared/protocol/chat/space-settings.ts";
+import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import type { CallContext } from "../../../shared/serve/handlers.ts";
+import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
+import { readUserJwt } from "../../../shared/trust/jwt.ts";
+import { newKey } from "../../../shared/trust/keys.ts";
+import { type MemoryLedger, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
+import { OWNER, SIGN_IN, STRANGER, SYSTEM, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+
+const CLI = { owner: OWNER, actor: "cli" };
+const TEAM = { allowSubscribe: ["team.>"], allowPublish: ["team.>"] };
+const DENIED = { code: "permission-denied" };
+const { secret, secretDigest } = newAgentSecret();
+const BOB = { owner: OWNER, actor: "bob", secretDigest };
+const runId = "run-1";
+const signer = newKey("account");
+const keys = { file: { front: signer.publicKey }, frontSigner: signer } as RunDeps["keys"];
+const user = { userKey: newKey("user").publicKey, inboxNonce: "n".repeat(26) };
+
+const from = (actor: string, owner = SYSTEM) => ({ caller: { principal: { owner, actor } } }) as CallContext;
+
+function openPlane(ledger: MemoryLedger, over: Partial<PlaneDeps> = {}) {
+  const deps = memoryPlaneDeps(ledger.store(), over);
+  const { handlers, stop } = managedCommands(
+    deps,
+    { ...deps, keys, limits: () => DEFAULT_LIMITS.agent },
+    () => undefined,
+  );
+  onTestFinished(stop);
+  return {
+    deps,
+    authority: createAuthority(deps),
+    enrol: (args: AgentEnrolArgs, caller = from("manager")) => handlers["agent-enrol"](args, caller),
+    retire: (agent: AgentRef) => handlers["agent-retire"](agent, from("manager")),
+    admit: (args: Partial<RunAdmitArgs> = {}) =>
+      handlers["run-admit"]({ runId, starter: CLI, ...args }, from("workflow")),
+    login: async () => readUserJwt((await handlers["run-login"]({ runId, ...user }, from("workflow"))).jwt),
+    retireRun: () => handlers["run-retire"]({ runId }, from("workflow")),
+  };
+}
+
+async function setUp(capabilities = ["spawn", "run", "approve", "admin"], over: Partial<PlaneDeps> = {}) {
+  const ledger = memoryLedger();
+  const plane = openPlane(ledger, over);
+  const grant = { ...CLI, ...TEAM, name: "cli", kind: "interactive", capabilities } as const;
+  const spawner = { ...CLI, uid: (await plane.authority.grant(grant)).lifecycleUid };
+  const bob: AgentEnrolArgs = { ...TEAM, spawner, actor: "bob", secretDigest, capabilities: [] };
+  const head = (actor: string) => ledger.row("records", `lifecycle.${OWNER}.${actor}`);
+  return { ...plane, ledger, grant, spawner, bob, head };
+}
+
+describe("a managed agent", () => {
+  test("is enrolled once, however many requests race, and signs in with its secret", async () => {
+    const { enrol, bob, spawner, authority } = await setUp();
+    const [first, second] = await Promise.all([enrol(bob), enrol(bob)]);
+    expect(second).toEqual(first);
+    expect(first.parent).toEqual(spawner);
+    expect(await authority.enrol(BOB, { by: "agent", secret })).toMatchObject({ uid: first.uid });
+    for (const change of [{ secretDigest: "0".repeat(64) }, { allowSubscribe: [] }, { actor: "cli" }]) {
+      await expect(enrol({ ...bob, ...change })).rejects.toMatchObject({ code: "conflict" });
+    }
+  });
+
+  test.each<Partial<AgentEnrolArgs>>([
+    { allowSubscribe: ["other"] },
+    { allowPublish: [">"] },
+    { role: "review" },
+    { capabilities: ["serve"] },
+    { capabilities: ["approve"] },
+    { capabilities: ["admin"] },
+    { actor: runActor(runId) },
+    { spawner: { ...CLI, uid: "x".repeat(26) } },
+    { spawner: { runId } },
+  ])("is refused with %j, and nothing is written", async (change) => {
+    const { enrol, bob, ledger } = await setUp();
+    const before = ledger.writes.length;
+    await expect(enrol({ ...bob, ...change })).rejects.toMatchObject(DENIED);
+    expect(ledger.writes).toHaveLength(before);
+  });
+
+  test("needs the space's manager and a spawner with the capability", async () => {
+    const { enrol, bob, authority } = await setUp();
+    await expect(enrol(bob, from("manager", STRANGER))).rejects.toMatchObject(DENIED);
+    await expect(enrol(bob, from("workflow"))).rejects.toMatchObject(DENIED);
+    await authority.narrow(CLI, { capabilities: ["run"] });
+    await expect(enrol(bob)).rejects.toMatchObject(DENIED);
+  });
+
+  test("cannot be granted approve by the operator either", async () => {
+    const { authority, grant } = await setUp();
+    await expect(authority.grant({ ...grant, ...BOB, kind: "managed" })).rejects.toMatchObject(DENIED);
+  });
+
+  test("gets any role from a spawner with assign-roles, and so do its own agents", async () => {
+    const { enrol, bob } = await setUp(["spawn", "assign-roles"]);
+    const { parent: _, ...spawner } = await enrol({ ...bob, role: "lead", capabilities: ["spawn"] });
+    expect(await enrol({ ...bob, spawner, actor: "carol", role: "review" })).toMatchObject({ parent: spawner });
+  });
+
+  test("is disconnected once its spawner loses a permission that it has", async () => {
+    const endConnections = vi.fn<PlaneDeps["endConnections"]>(() => Promise.resolve(true));
+    const { enrol, bob, authority } = await setUp(["spawn"], { endConnections });
+    await enrol(bob);
+    await enrol({ ...bob, actor: "reader", allowPublish: [] });
+    await authority.narrow(CLI, { allowPublish: [] });
+    expect(endConnections.mock.calls.map(([{ actor }]) => actor).toSorted()).toEqual(["bob", "cli"]);
+    await expect(authority.enrol(BOB, { by: "agent", secret })).rejects.toMatchObject(DENIED);
+  });
+
+  test("is not revived by a late enrolment, and a late retirement leaves its successor alone", async () => {
+    const { enrol, retire, bob, head } = await setUp();
+    await enrol(bob);
+    await retire(BOB);
+    await expect(enrol(bob)).rejects.toMatchObject({ code: "not-found" });
+    const { uid } = await enrol({ ...bob, secretDigest: "0".repeat(64) });
+    await retire(BOB);
+    expect(head("bob")).toMatchObject({ state: "active", lifecycleUid: uid });
+  });
+
+  test("does not count against its owner's limit on actors", async () => {
+    const { enrol, bob, authority } = await setUp(["spawn"], { actorsPerOwner: 2 });
+    await enrol(bob);
+    await authority.enrol({ owner: OWNER, actor: "second" }, SIGN_IN);
+    const third = authority.enrol({ owner: OWNER, actor: "third" }, SIGN_IN);
+    await expect(third).rejects.toMatchObject({ code: "resource-exhausted" });
+  });
+});
+
+describe("F1.10 a run", () => {
+  test("reserves one UID, and has its starter's permissions except those for people", async () => {
+    const { admit, ledger, authority } = await setUp();
+    const before = ledger.writes.length;
+    const run = await admit();
+    expect(await admit()).toEqual(run);
+    expect(ledger.writes).toHaveLength(before + 2);
+    expect(ledger.row("records", `uid.${run.uid}`)).toMatchObject({ owner: OWNER, actor: run.actor });
+    expect(run.ceiling).toEqual({ ...TEAM, capabilities: ["run", "spawn"] });
+    await authority.narrow(CLI, { capabilities: ["spawn"] });
+    await expect(admit({ runId: "another" })).rejects.toMatchObject(DENIED);
+  });
+
+  test("loses what its starter loses, and gains nothing", async () => {
+    const { admit, login, enrol, bob, authority, grant } = await setUp();
+    await admit();
+    await authority.grant({ ...grant, allowSubscribe: [">"], allowPublish: ["team.a"] });
+    expect(await login()).toMatchObject({ allowSubscribe: ["team.>"], allowPublish: ["team.a"] });
+    const wider = { ...bob, spawner: { runId }, allowSubscribe: [">"], allowPublish: [] };
+    await expect(enrol(wider)).rejects.toMatchObject(DENIED);
+    await authority.revoke(CLI);
+    await expect(login()).rejects.toMatchObject(DENIED);
+  });
+
+  test("leaves its agents to its starter, and is admitted again only with its ceiling", async () => {
+    const { admit, login, retireRun, enrol, bob, spawner, authority } = await setUp();
+    const { ceiling, uid } = await admit();
+    await login();
+    expect(await enrol({ ...bob, spawner: { runId } })).toMatchObject({ parent: spawner });
+    await retireRun();
+    await authority.enrol(BOB, { by: "agent", secret });
+    await expect(login()).rejects.toMatchObject(DENIED);
+    await expect(admit()).rejects.toMatchObject(DENIED);
+    await admit({ ceiling });
+    expect((await login()).uid).not.toBe(uid);
+  });
+});
+
+test.each(["before", "after"] as const)(
+  "a crash %s any write leaves one retired lifecycle per identity",
+  async (when) => {
+    for (let at = 1, totalWrites = 1; at <= totalWrites; at += 1) {
+      const { ledger, bob, head, ...successor } = await setUp();
+      const before = ledger.writes.length;
+      const crashing = openPlane(ledger, { ledger: ledger.store({ at, when }) });
+      const steps: ((plane: typeof crashing) => Promise<unknown>)[] = [
+        (plane) => plane.admit(),
+        (plane) => plane.login(),
+        (plane) => plane.enrol({ ...bob, spawner: { runId } }),
+        (plane) => plane.retire(BOB),
+        (plane) => plane.retireRun(),
+      ];
+      for (const step of steps) {
+        await step(crashing).catch((error: unknown) =>
+          error instanceof SimulatedCrash ? step(successor) : Promise.reject(error),
+        );
+      }
+      const heads = async () => {
+        await resumeRetirements(successor.deps, () => undefined, new AbortController().signal);
+        return [head("bob"), head(runActor(runId))];
+      };
+      await expect.poll(heads).toMatchObject([{ state: "retired" }, { state: "retired" }]);
+      expect(ledger.keys("records").filter((key) => key.startsWith("uid."))).toHaveLength(2);
+      totalWrites = ledger.writes.length - before;
+    }
+  },
+);
+
+describe("the development issuer's cli actor", () => {
+  const LOCAL = ["approve", "assign-roles", "run", "spawn"];
+
+  test("is the only actor that gets capabilities by signing in", async () => {
+    const { authority } = openPlane(memoryLedger(), { developer: CLI });
+    const actors = [CLI, { ...CLI, actor: "bot" }, { ...CLI, owner: STRANGER }];
+    const enrolled = await Promise.all(actors.map((who) => authority.enrol(who, SIGN_IN)));
+    expect(enrolled.map(({ actor }) => actor.capabilities)).toEqual([LOCAL, [], []]);
+  });
+
+  test("gains them in an existing space, and loses them only by being narrowed", async () => {
+    const { ledger, grant } = await setUp([]);
+    const { authority, deps } = openPlane(ledger, { developer: CLI });
+    const afterRestart = async () => {
+      await upgradeDeveloperGrant(deps);
+      return (await authority.readActor(CLI))?.value.capabilities;
+    };
+    expect(await afterRestart()).toEqual(LOCAL);
+    expect((await authority.grant(grant)).capabilities).toEqual(LOCAL);
+    await authority.narrow(CLI, { capabilities: [] });
+    expect(await afterRestart()).toEqual([]);
+  });
+});
