@@ -63,6 +63,11 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     instanceId: "instanceinstanceinstancein",
     epoch: 1,
   },
+  canonicalizer: {
+    ...holder("provisioner", "provisionerprovisionerprov"),
+    instanceId: "instanceinstanceinstancein",
+    epoch: 1,
+  },
   ledger: holder("ledger", "ledgerledgerledgerledgerle"),
   registrar: holder("provisioner", "provisionerprovisionerprov"),
   "auth-callout": holder("auth", "authauthauthauthauthauthau"),

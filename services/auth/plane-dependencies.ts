@@ -35,6 +35,7 @@ import type { Call } from "../../shared/client/rpc/caller.ts";
 import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "../../shared/service/evictions.ts";
 import { createConnectionCheck } from "../../shared/broker/cluster/principal-connections.ts";
 import type { RemotePlane } from "./plane/remote-plane.ts";
+import { settleObligation } from "../../shared/ledger/lifecycle/submissions.ts";
 
 export type PlaneSettings = Pick<PlaneDeps, "policy" | "defaults" | "actorsPerOwner" | "localManager" | "developer">;
 
@@ -106,6 +107,7 @@ export function createPlaneDeps(source: PlaneSource): PlaneDeps {
     evictAndVerify: evictViaDelivery(source.calls, createConnectionCheck(source.front)),
     lifecycleQueue: createKeyedTaskQueue(),
     removeResources: (principal, uid) => cleanUpLifecycle(source, principal, uid),
+    settleObligation: settleObligation(source.ledger, { store: store.nc, writer: source.writer, space }),
     frontiers: () => frontiersOf(store.nc, space),
     maxReplyRowBytes: () => Math.min(MAX_REPLY_BYTES, store.maxPayload - ENVELOPE_BYTES),
     ledgerPage: (bucket, filter, cursor) => ledgerPage(source, { bucket, filter, cursor, limit: PAGE_ROWS }),

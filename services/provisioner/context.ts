@@ -3,6 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../shared/broker/connection/connect.ts";
 import type { StoredEntry } from "../../shared/broker/storage/reads.ts";
 import type { Writer } from "../../shared/broker/storage/write.ts";
+import type { Settle } from "../../shared/ledger/lifecycle/obligations.ts";
 import type { ServingLedger } from "../../shared/ledger/serving/types.ts";
 import type { LedgerStore } from "../../shared/ledger/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
@@ -22,6 +23,7 @@ export type GateReader = (uid: string) => Promise<StoredEntry | undefined>;
 export type Authority = {
   readonly keys: ProvisionerKeys;
   readonly ledger: LedgerStore;
+  readonly settleObligation?: Settle;
   /** Reads a raw gate row over the ledger connection, because `SpaceContext.store` may not read that bucket. */
   readonly gate: GateReader;
   /** Opens a connection that can delete only this lifecycle's resources. */

@@ -8,6 +8,7 @@ import { createWriter } from "../../shared/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
 import { daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
 import { expiryBarrier } from "../../shared/ledger/serving/barrier.ts";
+import { settleObligation } from "../../shared/ledger/lifecycle/submissions.ts";
 import type { GatePage } from "../../shared/ledger/serving/frozen-gates.ts";
 import { recordLogin } from "../../shared/ledger/serving/login.ts";
 import { servingLedger } from "../../shared/ledger/serving/serving.ts";
@@ -70,10 +71,16 @@ export async function directAccess(
   const user = { ...identity.store, holder, user: scope.users.of(space, "ledger") };
   const { nc } = await scope.connect("ledger", await identity.credential("ledger", user, {}));
   const { auth } = spaceNames(space).bucket;
-  const ledger = brokerLedgerStore(nc, createWriter({ nc }), space);
+  const writer = createWriter({ nc });
+  const ledger = brokerLedgerStore(nc, writer, space);
   return {
     ledger: localLedger(ledger, identity.me, holder),
-    authority: { keys, ledger, gate: (uid) => leaderLast(nc, bucketStream(auth), kvKey(auth, ledgerKey.gate(uid))) },
+    authority: {
+      keys,
+      ledger,
+      settleObligation: settleObligation(ledger, { store: nc, writer, space }),
+      gate: (uid) => leaderLast(nc, bucketStream(auth), kvKey(auth, ledgerKey.gate(uid))),
+    },
     recordIssued: issuedRecorder(scope, ledger),
     serving: (front) => {
       const call = daemonCalls(front, space, identity.me);

@@ -4,17 +4,20 @@ import { provisionerConfig } from "./config.ts";
 import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
 import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
+import { journalTelemetry } from "./journal/telemetry.ts";
 
 await runService("provisioner", provisionerConfig, (context) => {
   const { mode, replicas, serveSeconds } = context.values;
   const telemetry = recordTelemetry(context);
   const timers = timerTelemetry(context);
+  const journal = journalTelemetry(context);
   if (mode === "open") context.log.warn("The broker is open: clients are not authenticated and have full access");
   const open = mode === "open" ? openUnauthenticatedSpace : openSpace;
   return (scope) =>
     open(scope, {
       ...telemetry(scope.space),
       timers: timers(scope.space),
+      journal: journal(scope.space),
       replicas: replicas === 3 ? 3 : 1,
       serveSeconds,
     });

@@ -30,10 +30,13 @@ import type { RepairDeps } from "./rewind/repair.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, setUpSettings, setUpStreams } from "./setup.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
+import { serveJournal } from "./journal/journal.ts";
+import type { JournalHooks } from "./journal/telemetry.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   readonly onRewind: RepairDeps["onRewind"];
   readonly timers?: TimerHooks;
+  readonly journal: JournalHooks;
   readonly replicas: 1 | 3;
   /** Lifetime of a custom endpoint's credential. */
   readonly serveSeconds: number;
@@ -91,6 +94,11 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   };
   const stateStore = await connect("state", await credential("state-writer", identity.store, {}));
   const instance = { me, incarnation, front, operatorFront, stateStore };
+  serveJournal(scope, context, incarnation, options.journal, {
+    front: await connect("goals", await credential("canonicalizer", identity.front, incarnation)),
+    store: await connect("journal", await credential("canonicalizer", identity.store, incarnation)),
+    stateStore,
+  });
   await serveProvisioner(scope, instance, context, options);
   return { summary: { ...summarise(instance), created } };
 }
@@ -113,6 +121,8 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     serving: undefined,
     daemon: (name) => principal(OPEN_OWNER, name),
   };
+  const { front } = instance;
+  serveJournal(scope, context, instance.incarnation, options.journal, { front, store: front, stateStore: front });
   await serveProvisioner(
     scope,
     { ...instance, operatorFront: instance.front, stateStore: instance.front },

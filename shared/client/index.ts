@@ -63,6 +63,8 @@ export type { Checkpoint } from "../protocol/api/checkpoint-shapes.ts";
 export { type WatchOptions, watchEvents, watchRecords } from "./watch/watch.ts";
 export type { EndpointRecord, RecordChange, WatchedEvent } from "../protocol/api/record-shapes.ts";
 export type { Call, CallResult } from "./rpc/caller.ts";
+export type { Goal, GoalFilter, GoalResumption, Goals, SubmitOptions } from "./goals/types.ts";
+export type { GoalEvent, GoalStatus } from "../protocol/api/goal-shapes.ts";
 export type { CallTarget } from "./rpc/call-target.ts";
 export type { CommandOptions, EndpointClient, RepeatOptions, ScatterOptions } from "./rpc/endpoint-client.ts";
 export type { Expected, InstanceAnswer, Scattered } from "./rpc/scatter.ts";

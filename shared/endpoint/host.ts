@@ -24,6 +24,7 @@ import { createValidators } from "../protocol/contract/validators.ts";
 import type { BodyTarget } from "../protocol/endpoint/envelope.ts";
 import { type Caller, EndpointName } from "../protocol/endpoint/grammar.ts";
 import { RegisterAnswer, type ServeCredential } from "../protocol/api/provisioner-shapes.ts";
+import { createExecutor } from "../serve/actions/executor.ts";
 import type { Guard } from "../serve/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../serve/serve.ts";
 import { newKey } from "../trust/keys.ts";
@@ -49,6 +50,8 @@ export type HostedEndpoint = {
   /** Maximum concurrent requests (default 256). `perCaller` sets the maximum for one caller (default 32). */
   readonly concurrency?: number;
   readonly perCaller?: number;
+  /** Maximum goals that run at once (default 256). Waiting goals do not count. */
+  readonly maxGoals?: number;
   readonly onServed?: (event: ServedEvent) => void;
   /** Reports background failures of registration, renewal and permission lookups. */
   readonly onTrouble?: (error: CotalError) => void;
@@ -116,6 +119,8 @@ async function registerAndServe(
   const { instanceId, epoch, registrationRevision } = registered;
   const instance = { endpoint, instanceId, epoch };
   const checkpoints = createCheckpoints({ call: session.call, ...instance });
+  const onFault = hosted.onTrouble ?? (() => undefined);
+  const executor = createExecutor({ ...hosted, space, instanceId, epoch, contract, checkpoints, onFault });
   const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
   const open = (): Promise<Incarnation> => {
@@ -150,6 +155,7 @@ async function registerAndServe(
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
 
   let current = await open();
+  void executor?.attach(current.connection.nc);
   current.report(status("ready"));
   const stopping = new AbortController();
   let finish: (cause: CotalError | undefined) => void = () => undefined;
@@ -160,6 +166,7 @@ async function registerAndServe(
   const stop = (cause: CotalError | undefined, reportStopped: boolean): Promise<void> =>
     (shutdown ??= (async () => {
       stopping.abort();
+      await executor?.stop();
       await current.end(reportStopped ? status("stopped") : undefined).catch(() => undefined);
       checkpoints.close();
       await session.close();
@@ -174,6 +181,7 @@ async function registerAndServe(
     if (stopping.signal.aborted) return next.end();
     current = next;
     current.report(status("ready"));
+    await executor?.attach(current.connection.nc);
     await previous.end();
   };
   const renewUntilStopped = async (): Promise<void> => {

@@ -22,6 +22,7 @@ import { inboxGrant, jsAck, jsApi, kvAll, kvKey } from "../protocol/base/broker-
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../protocol/base/names.ts";
 import { dotForm } from "../protocol/base/principals.ts";
 import { builtinCapabilityRows } from "./capability-grants.ts";
+import { goalReadRows, submitterRows } from "./journal-profiles.ts";
 import { Account, type HolderScope, type Row, pub, sub } from "./row.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../protocol/endpoint/names.ts";
 import { badRequest } from "../protocol/base/errors.ts";
@@ -52,6 +53,8 @@ export type GrantedCommand = {
   readonly modes?: readonly AuthzMode[];
   /** Whether the holder may call all instances at once. */
   readonly scatter: boolean;
+  /** Whether the command is submitted instead of called. */
+  readonly journal?: boolean;
 };
 
 /** The `AgentScope` fields of an agent that may neither call nor serve user-defined endpoints. */
@@ -139,6 +142,7 @@ export function agentRows(scope: AgentScope): Row[] {
       EndpointName.Delivery,
     ),
     ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
+    ...goalReadRows(scope),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
     ...(scope.role === undefined ? [] : roleRows(scope, scope.role)),
@@ -160,6 +164,10 @@ function capabilityRows({ space, holder }: HolderScope, granted: GrantedCommand)
     throw badRequest("a capability cannot grant a reserved command or a command of a built-in endpoint");
   }
   const ep = endpointSubjects(space);
+  if (granted.journal === true) {
+    const targets = modes?.flatMap((mode) => TARGETS[mode]?.(holder.principal.owner) ?? []) ?? [undefined];
+    return targets.flatMap((target) => submitterRows({ space, holder }, endpoint, [command], target));
+  }
   if (modes === undefined) {
     const routes = [Route.One, ...(scatter ? [Route.All] : [])] as const;
     return routes.map((route) => pub(front, ep.grant({ route, endpoint, command }, holder), ROUTE_REASONS[route]));

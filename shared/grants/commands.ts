@@ -87,6 +87,8 @@ export const ReadCommand = {
   Records: "records",
   Watch: "watch",
   Recipients: "recipients",
+  Goal: "goal",
+  Goals: "goals",
 } as const;
 export type ReadCommand = (typeof ReadCommand)[keyof typeof ReadCommand];
 

@@ -41,6 +41,7 @@ import {
   RELOAD_COMMANDS,
 } from "./commands.ts";
 import type { HolderScope } from "./client-profiles.ts";
+import { executorRows, obligationDrainRows } from "./journal-profiles.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
 import { watchRows } from "./state-profile.ts";
@@ -98,11 +99,11 @@ export function serviceRows(scope: ServiceScope): Row[] {
   if (isCoreEndpoint(endpoint) || !commands.every(isDeclarableCommand)) {
     throw badRequest("a service cannot serve a built-in endpoint or a reserved command");
   }
-  const { event, timer, record } = planeGrants(space, { endpoint, instanceId, epoch });
+  const { timer, record } = planeGrants(space, { endpoint, instanceId, epoch });
   return [
     inbox(front, scope),
     ...compactServeRows(scope, [...new Set([...commands, DESCRIBE])]),
-    pub(front, event, "publish own events"),
+    ...executorRows(scope),
     pub(front, timer, "schedule own timers"),
     pub(front, record, "publish own records"),
   ];
@@ -227,6 +228,7 @@ export function ledgerRows(scope: HolderScope): Row[] {
       pub(store, jsApi.messageGet(stream), "§13.9 leader reads"),
     ]),
     ...issuedRows(scope.space),
+    ...obligationDrainRows(scope.space),
     ...["gate", "cred", "stage", ...SOURCE_FAMILIES, ...SERVING_FAMILIES].map((family) =>
       pub(store, kvKey(bucket.auth, `${family}.>`), "§13.1 ledger rows"),
     ),
@@ -280,6 +282,7 @@ export function authLedgerRows(scope: HolderScope): Row[] {
     ),
     pub(store, kvKey(bucket.acl, ">"), "write each lifecycle's read ACL"),
     ...issuedRows(scope.space),
+    ...obligationDrainRows(scope.space),
     ...[names.chat, ...durables].map((stream) =>
       pub(store, jsApi.streamInfo(stream), "§8 inbox start sequence, §13.1 retirement frontier"),
     ),
@@ -383,6 +386,9 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     pub(store, jsApi.directGet(names.chat), "§9 mediated history, paged"),
     pub(store, jsApi.messageGet(names.dm), "§9 mediated history of direct messages"),
     pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
+    ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
+      pub(store, subject, "§13.4 read a caller's goals"),
+    ),
     ...MEDIATED_ROWS.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
     ...watchRows(scope.space),
     ...MEDIATED_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),

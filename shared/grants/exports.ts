@@ -34,15 +34,15 @@ export function storeExports(space: string): StoreExport[] {
     ["xfer-chunks", objectChunks("*", "*")],
     ["xfer-meta", objectMeta("*", "*")],
   ];
-  const inboxStreams = [names.dm, names.dlv, names.task];
+  const pulledStreams = [names.dm, names.dlv, names.task, names.epf];
   return [
     ...storedSubjects.map(([name, subject]) => ({ name, subject, why: "captured publishes" })),
-    ...inboxStreams.map((stream) => ({
+    ...pulledStreams.map((stream) => ({
       name: `next-${stream}`,
       subject: jsApi.next(stream, "*"),
-      why: "single pulls of a member's own durable",
+      why: "single pulls of a member's or endpoint's own durable",
     })),
-    ...inboxStreams.map((stream) => ({
+    ...pulledStreams.map((stream) => ({
       name: `ack-${stream}`,
       subject: jsAck.stream(stream),
       why: "acks of those pulls",

@@ -7,6 +7,7 @@
  */
 import { type ObserverScope, membershipObserverRows, membershipRwRows } from "./feed-profiles.ts";
 import { credentialRequesterRows } from "./identity-grants.ts";
+import { canonicalizerRows } from "./journal-profiles.ts";
 import { Account, type Row } from "./row.ts";
 import {
   type AgentScope,
@@ -159,6 +160,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: provisionerAdminRows,
+  }),
+  canonicalizer: built<ServeScope>({
+    summary: "the provisioner's journal connections: decides on submissions and stores the results of goals",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: canonicalizerRows,
   }),
   ledger: built<HolderScope>({
     summary: "writes the identity ledger: reservations, gates, heads, credential rows",

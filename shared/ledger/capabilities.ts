@@ -64,9 +64,9 @@ function allowedCommands({ endpoint, commands }: GovernRow, held: readonly Endpo
     .flatMap((requirement): GrantedCommand[] => {
       const matching = held.filter((capability) => grantsCommand(capability, requirement));
       if (matching.length === 0) return [];
-      const { command, modes } = requirement;
+      const { command, modes, journal } = requirement;
       const scatter = matching.some((capability) => capability.scatter);
-      return [{ endpoint, command, scatter, ...(modes === undefined ? {} : { modes }) }];
+      return [{ endpoint, command, scatter, ...(modes === undefined ? {} : { modes }), ...(journal && { journal }) }];
     })
     .toSorted((a, b) => (a.command < b.command ? -1 : 1));
 }

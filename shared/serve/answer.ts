@@ -154,7 +154,7 @@ class LazyCallContext implements CallContext {
 }
 
 /** Missing arguments count as `null`. */
-function readArgs(shape: z.ZodType | undefined, args: unknown): unknown {
+export function readArgs(shape: z.ZodType | undefined, args: unknown): unknown {
   if (shape === undefined) {
     if (args === undefined || args === null) return undefined;
     throw badRequest("this command takes no arguments", "omit args");
@@ -169,7 +169,7 @@ function readArgs(shape: z.ZodType | undefined, args: unknown): unknown {
 }
 
 /** Validates a handler's result. The error names the invalid field but does not reveal its value. */
-function checkResult(shape: z.ZodType | undefined, data: unknown): void {
+export function checkResult(shape: z.ZodType | undefined, data: unknown): void {
   if (shape === undefined) {
     if (data !== undefined && data !== null) throw invalidResult("data", "the command declares no output");
     return;

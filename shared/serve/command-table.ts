@@ -3,8 +3,7 @@
  *
  * Invariants
  * 1. Every command has a handler, and every handler has a command.
- * 2. Two kinds of command are rejected: those with a governed trait (signed metadata, which cannot be verified yet),
- *    and those of class `journal`, whose requests arrive through a stream instead of a subscription (§13.5).
+ * 2. A command with a governed trait (signed metadata, which cannot be verified yet) is rejected.
  * 3. A command that targets another actor requires `checkTarget` (§13.1).
  */
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
@@ -48,20 +47,18 @@ export function servedCommands(
 }
 
 function checkServable({ document }: CompiledCommand, checksTargets: boolean): void {
-  const { name, class: kind, traits = [], modes = [] } = document;
+  const { name, traits = [], modes = [] } = document;
   const governed = traits.find(({ urn }) => isGoverned(urn));
   if (governed !== undefined) {
     throw unservable(`${name} has the governed trait ${governed.urn}, which is not supported`);
   }
-  if (kind !== "ephemeral")
-    throw unservable(`${name} has the class ${kind}, but only ephemeral commands are supported`);
   if (!checksTargets && modes.some((mode) => mode !== AuthzMode.Self)) {
     throw unservable(`${name} has a target, so it requires checkTarget`);
   }
   if (name === DESCRIBE) throw unservable("describe is built in");
 }
 
-function contractOf({ document }: CompiledCommand): CommandContract {
+export function contractOf({ document }: Pick<CompiledCommand, "document">): CommandContract {
   const { class: kind, modes = [], action, inputDigest, outputDigest } = document;
   return { class: kind, modes, action: action !== undefined, inputDigest, outputDigest };
 }

@@ -24,6 +24,7 @@ import {
   endpointSubjects,
   parseRequestSubject,
 } from "../protocol/endpoint/grammar.ts";
+import { isCoreEndpoint } from "../protocol/endpoint/names.ts";
 import { type Responder, handleEndpointRequest, rejectOversizedRequest } from "./answer.ts";
 import type { Guard, HandlerTable } from "./handlers.ts";
 import { send } from "./send.ts";
@@ -134,7 +135,11 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     running.add(work);
   };
   const { connectionFor = () => nc } = options;
-  const subscriptions = [...commands.keys(), DESCRIBE].flatMap((command) =>
+  // Journal commands arrive through `actions/executor.ts`. A user's endpoint still listens, to answer `class-mismatch`.
+  const called = [...commands].filter(
+    ([, { contract }]) => contract.class === "ephemeral" || !isCoreEndpoint(endpoint),
+  );
+  const subscriptions = [...called.map(([name]) => name), DESCRIBE].flatMap((command) =>
     subjects
       .serve(endpoint, instanceId, command)
       .map(({ subject, queue }) =>

@@ -9,10 +9,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoffDelay } from "../async/backoff.ts";
 import { pause } from "../async/wait.ts";
+import { createCheckpoints } from "../client/checkpoints/checkpoints.ts";
+import type { Call } from "../client/rpc/caller.ts";
 import { ProvisionerCommand } from "../grants/commands.ts";
 import { type BuiltinEndpoint, builtinContract } from "../protocol/api/builtin-contracts.ts";
 import { RegisterAnswer } from "../protocol/api/provisioner-shapes.ts";
 import { EndpointName } from "../protocol/endpoint/names.ts";
+import { createExecutor } from "../serve/actions/executor.ts";
 import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../serve/serve.ts";
 import { daemonCalls } from "./calls.ts";
 import type { ServiceInstance } from "./join.ts";
@@ -22,7 +25,7 @@ const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 const BACKOFF = { baseMs: 200, capMs: 10_000 };
 
-export type ServiceEndpoint = { readonly endpoint: BuiltinEndpoint } & Pick<
+export type ServiceEndpoint = { readonly endpoint: BuiltinEndpoint; readonly maxGoals?: number } & Pick<
   ServeOptions,
   "handlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard"
 >;
@@ -68,13 +71,37 @@ export async function serveAndRegister(
     }
   };
   const served = await serveBuiltin(scope, instance, { ...options, registrationRevision: () => revision });
-  void register();
+  const stopActions = serveActions(scope, instance, options, call, register());
   return {
     stop: async () => {
       stopping.abort();
-      await served.stop();
+      await Promise.all([served.stop(), stopActions()]);
       if (revision !== undefined && instance.front.isUp()) await awaitStopReport(report("stopped", STOP_DEADLINE_MS));
     },
+  };
+}
+
+/** Runs the endpoint's journal commands, if it has any, once it is registered. Returns the function that stops it. */
+function serveActions(
+  { space, log }: SpaceScope,
+  { front, incarnation }: ServiceInstance,
+  options: ServiceEndpoint,
+  call: Call,
+  registered: Promise<void>,
+): () => Promise<void> {
+  const checkpoints = createCheckpoints({ call, endpoint: options.endpoint, ...incarnation });
+  const executor = createExecutor({
+    ...options,
+    ...incarnation,
+    space,
+    checkpoints,
+    contract: builtinContract(options.endpoint),
+    onFault: (err) => log.warn("Cannot store a goal's state or progress", { err }),
+  });
+  void registered.then(() => executor?.attach(front.nc));
+  return async () => {
+    await executor?.stop();
+    checkpoints.close();
   };
 }
 

@@ -13,6 +13,7 @@ import { SPACE_KEY } from "../../shared/protocol/chat/channel-config.ts";
 import { CredentialRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
+import { NO_JOURNAL_HOOKS } from "../support/jobs-endpoint.ts";
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
@@ -29,6 +30,7 @@ const openHere = (space: TestSpace, lifeSeconds?: number, onStatus: (connection:
     (scope) =>
       openSpace(scope, {
         replicas: 1,
+        journal: NO_JOURNAL_HOOKS,
         serveSeconds: CredentialLifetime.Service,
         onRecord: () => undefined,
         onRewind: () => undefined,

@@ -119,6 +119,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
       return daemon(profile, { ...lab, endpoint: ECHO });
     case "ledger-scanner":
       return daemon(profile, { ...lab, scans: "records" });
+    case "canonicalizer":
     case "provisioner-desk":
     case "auth-server":
     case "serving":

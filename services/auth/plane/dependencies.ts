@@ -11,6 +11,7 @@ import type { ActorRow, ConnectionTuple } from "../../../shared/protocol/ledger/
 import type { Liveness } from "./liveness.ts";
 import type { ActorLists } from "./envelope.ts";
 import type { RemotePlane } from "./remote-plane.ts";
+import type { Settle } from "../../../shared/ledger/lifecycle/obligations.ts";
 
 /** `auto` creates an actor on its first sign-in. `granted` requires a grant from the operator first. */
 export type EnrolPolicy = "auto" | "granted";
@@ -58,6 +59,8 @@ export type PlaneDeps = {
   readonly lifecycleQueue: KeyedTaskQueue;
   /** Deletes a retired lifecycle's resources. Idempotent. */
   readonly removeResources: (who: Principal, uid: string) => Promise<void>;
+  /** Rejects undecided work for a retiring lifecycle. Without it, such work fails the retirement. */
+  readonly settleObligation?: Settle;
   /** Returns the last sequence of each stream, to be recorded on retirement. */
   readonly frontiers: () => Promise<Readonly<Record<string, number>>>;
   /** Maximum total size of the rows in one response. */

@@ -114,7 +114,15 @@ export async function tryActorRetirement(deps: PlaneDeps, who: Principal, uid: s
 async function complete(deps: PlaneDeps, who: Principal, uid: string, opId: string): Promise<void> {
   const streams = await deps.frontiers();
   await retryLedgerConflicts(deps, () =>
-    completeRetirement(deps.ledger, who, uid, opId, streams, () => deps.removeResources(who, uid)),
+    completeRetirement(
+      deps.ledger,
+      who,
+      uid,
+      opId,
+      streams,
+      () => deps.removeResources(who, uid),
+      deps.settleObligation,
+    ),
   );
 }
 

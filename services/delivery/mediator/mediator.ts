@@ -18,6 +18,7 @@ import { artifacts } from "./artifacts.ts";
 import { channels, frontier } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";
 import { createDirectory } from "./directory.ts";
+import { goal, goals } from "./goals.ts";
 import { dmHistory, history } from "./history.ts";
 import { type AclReader, openAcl } from "./read-list.ts";
 import { recipients } from "./recipients.ts";
@@ -49,6 +50,8 @@ export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop
     [Name.DmHistory]: (args) => dmHistory(mediator, args),
     [Name.Artifacts]: (args) => artifacts(mediator, args),
     [Name.Endpoints]: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
+    [Name.Goal]: (args, { caller }) => goal(mediator, caller, args),
+    [Name.Goals]: (args, { caller }) => goals(mediator, caller, args),
     [Name.Records]: (args) => records(mediator, args),
     [Name.Watch]: (args, { caller }) => watch(mediator, caller, args, stopping),
     [Name.Recipients]: (args, { caller }) => recipients({ ...mediator, directory }, caller, args),

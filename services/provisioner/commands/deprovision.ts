@@ -51,13 +51,14 @@ export async function deprovisionComplete(
   const target = resolvePrincipal(authority.keys.ownerSecret, args);
   const { space, store, writer } = context;
   const streams = await frontiersOf(store, space);
-  await completeRetirement(authority.ledger, target, args.uid, args.opId, streams, async () => {
+  const cleanUp = async (): Promise<void> => {
     const cleaner = await authority.cleaner({ principal: target, uid: args.uid });
     try {
       await removeLifecycleResources(store, cleaner.nc, writer, { space, principal: target, uid: args.uid });
     } finally {
       await cleaner.drain();
     }
-  });
+  };
+  await completeRetirement(authority.ledger, target, args.uid, args.opId, streams, cleanUp, authority.settleObligation);
   return {};
 }

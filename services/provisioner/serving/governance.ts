@@ -88,10 +88,11 @@ function nextHead(head: GovernRow | undefined, { opId, instanceId, spec, submitt
     registration: { opId, instanceId, specDigest: canonicalDigest(spec) },
     bindings: governedBindings(submitted.clusters.map(({ document }) => document)),
     clusters: submitted.clusters.map(({ document: { urn, revision }, digest }) => ({ urn, revision, digest })),
-    commands: submitted.commands.map(({ name, capability, modes }) => ({
+    commands: submitted.commands.map(({ name, capability, modes, class: kind }) => ({
       command: name,
       ...(capability === undefined ? {} : { capability }),
       ...(modes === undefined ? {} : { modes }),
+      ...(kind === "journal" ? { journal: true as const } : {}),
     })),
   });
 }

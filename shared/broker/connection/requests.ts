@@ -63,7 +63,8 @@ type PendingRequest = {
   readonly cancelDeadline: () => void;
 };
 
-function createRequester(nc: NatsConnection): Requester {
+/** Replies arrive under `replyBase`, by default a new subject in the connection's inbox. */
+export function createRequester(nc: NatsConnection, replyBase?: string): Requester {
   const pending = new Map<string, PendingRequest>();
   const deadlines = createDeadlines();
   let replyPrefix: string | undefined;
@@ -80,7 +81,7 @@ function createRequester(nc: NatsConnection): Requester {
     for (const [token, entry] of pending) if (matches(entry)) removePending(token)?.reject(error);
   };
   const listen = (): string => {
-    const prefix = `${newInbox(nc)}.`;
+    const prefix = `${replyBase ?? newInbox(nc)}.`;
     nc.subscribe(`${prefix}*`, {
       callback: (error, message) => {
         if (error !== null) {

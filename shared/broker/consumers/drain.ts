@@ -1,5 +1,5 @@
 /**
- * Runs a handler on each message of a service's durable consumer, in order and one at a time. It needs a connection in
+ * Runs a handler on each message of a service's durable consumer, by default one at a time. It needs a connection in
  * the store account, because it pulls in batches and the front account's import passes only one reply per pull.
  *
  * Invariants
@@ -32,6 +32,8 @@ export type PulledMessage = {
 export type DrainOptions = {
   readonly nc: NatsConnection;
   readonly spec: ConsumerSpec;
+  /** Handles messages as they arrive, up to the consumer's `max_ack_pending` at once. */
+  readonly concurrent?: boolean;
   /** Never rejects. */
   readonly handle: (message: PulledMessage) => Promise<HandlerVerdict>;
   /** Called when binding or pulling fails, before the retry. */
@@ -79,20 +81,26 @@ async function ensureDurable({ nc, spec, onFault }: DrainOptions): Promise<boole
 
 async function run(options: DrainOptions, stopping: AbortSignal, first: Promise<boolean>): Promise<void> {
   const { nc, onFault } = options;
+  const running = new Set<Promise<void>>();
   let isDurableReady = await first;
   while (!stopping.aborted && !nc.isClosed()) {
     try {
-      isDurableReady = (isDurableReady || (await ensureDurable(options))) && (await pull(options, stopping));
+      isDurableReady = (isDurableReady || (await ensureDurable(options))) && (await pull(options, stopping, running));
     } catch (thrown) {
       isDurableReady = false;
       if (!stopping.aborted) onFault(thrown);
     }
     if (!isDurableReady) await pause(RETRY_MS, stopping);
   }
+  await Promise.all(running);
 }
 
 /** Sends one pull and handles its messages. Returns false after no response or an error: the durable may be gone. */
-async function pull({ nc, spec, handle }: DrainOptions, stopping: AbortSignal): Promise<boolean> {
+async function pull(
+  { nc, spec, handle, concurrent, onFault }: DrainOptions,
+  stopping: AbortSignal,
+  running: Set<Promise<void>>,
+): Promise<boolean> {
   const batch = spec.config.max_batch;
   const inbox = newInbox(nc);
   const subscription = nc.subscribe(inbox, { max: batch + 1 });
@@ -112,7 +120,11 @@ async function pull({ nc, spec, handle }: DrainOptions, stopping: AbortSignal): 
       }
       answered = true;
       timeout.refresh();
-      await handleAndAck(nc, message, stopping.aborted ? redeliverLater : handle);
+      const handled = handleAndAck(nc, message, stopping.aborted ? redeliverLater : handle);
+      if (concurrent === true) {
+        const work = handled.catch(onFault).finally(() => running.delete(work));
+        running.add(work);
+      } else await handled;
       remaining -= 1;
       if (remaining === 0) return true;
     }

@@ -113,7 +113,7 @@ export function recordWriterConsumer(space: string): ConsumerSpec {
   };
 }
 
-function durable(stream: string, name: string, filter: string, start: Start, maxWaiting: number): ConsumerSpec {
+export function durable(stream: string, name: string, filter: string, start: Start, maxWaiting: number): ConsumerSpec {
   return {
     stream,
     name,

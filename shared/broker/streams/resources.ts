@@ -131,9 +131,10 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
       allow_msg_ttl: true,
       adjustable: HISTORY_LIMIT,
     }),
-    // Journaled endpoint commands (§13.4). Deduplication is not relied on. `max_age` limits their deadlines.
+    // Journaled endpoint commands (§13.4). Deduplication is not relied on. They are needed only until they are decided.
     stream(names.epj, [patterns.epjAll], {
       discard: "new",
+      max_age: 7 * DAY_NS,
       duplicate_window: SMALLEST_WINDOW_NS,
       adjustable: ["max_age"],
     }),

@@ -255,11 +255,11 @@ function checkClass(endpoint: string, { command }: VerifiedCommand): void {
   if (command.class === DeliveryClass.Ephemeral) return;
   throw new CotalError(ErrorCode.ClassMismatch, `${endpoint} ${command.name} has the delivery class ${command.class}`, {
     outcome: Outcome.NotExecuted,
-    next: "commands of this class must be submitted, not called or cast",
+    next: "commands of this class must be submitted: use cotal submit or session.submit",
   });
 }
 
-function checkArgs(validators: Validators, input: VerifiedCommand["input"], args: unknown, label: string): void {
+export function checkArgs(validators: Validators, input: VerifiedCommand["input"], args: unknown, label: string): void {
   const problems = validators.of(input).check(args);
   if (problems.length === 0) return;
   const summary = problems.map(({ path, message }) => `${path || "/"} ${message}`).join("; ");

@@ -37,6 +37,7 @@ import { resolveName } from "../publish/recipient.ts";
 import { createPublisher } from "../publish/publisher.ts";
 import { pooledRandom } from "../random.ts";
 import { createEndpointClient } from "../rpc/endpoint-client.ts";
+import { createSessionGoals } from "../goals/session-goals.ts";
 import { createRail } from "../rpc/rail.ts";
 import { reachOf } from "../channels/reach.ts";
 import { createReads } from "../rpc/reads.ts";
@@ -130,6 +131,7 @@ function buildSession(deps: SessionDeps): {
   });
   const call = callOn(rail);
   const reads = createReads(call, limits.readTimeoutMs);
+  const goals = createSessionGoals({ nc, rail, caller, name: identity.name }, call);
   const compose = createComposer(identity, random, Date.now);
   const seen = createSeen();
   const inFlight = createInFlightMessages(seen);
@@ -291,6 +293,8 @@ function buildSession(deps: SessionDeps): {
       reads: call,
       peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
     }),
+    submit: goals.submit,
+    goals,
     events: events.iterate,
     stats: () => events.stats(consumers.held()),
     drain: () =>

@@ -22,6 +22,7 @@ import type { PresenceChange } from "../presence/presence.ts";
 import type { PullState } from "../inbox/pull.ts";
 import type { Reach } from "../channels/reach.ts";
 import type { RosterChange, RosterWatch } from "../presence/roster.ts";
+import type { Goals } from "../goals/types.ts";
 
 /** The result of a send. The message is stored in `stream` at sequence `seq`, but may not have been read yet. */
 export type Sent = {
@@ -168,6 +169,10 @@ export type Session = {
   readonly call: Call;
   /** Lists, describes and calls endpoints, validating each call against the published contract (§13.5). */
   readonly endpoints: EndpointClient;
+  /** Submits an action, which survives crashes, and returns its goal once it is accepted (§13.6). */
+  readonly submit: Goals["submit"];
+  /** Lists and reopens this actor's goals. */
+  readonly goals: Goals;
 
   /** Iterates over session events from now on. Buffers up to 1,000, then drops the oldest. */
   readonly events: () => AsyncIterableIterator<SessionEvent>;

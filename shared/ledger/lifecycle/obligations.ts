@@ -58,7 +58,12 @@ export async function admit(
   throw notActive(target);
 }
 
-async function activeHeadRevision(store: LedgerStore, target: Principal, uid: string): Promise<number | undefined> {
+/** Returns `undefined` unless this lifecycle is the actor's active one. */
+export async function activeHeadRevision(
+  store: LedgerStore,
+  target: Principal,
+  uid: string,
+): Promise<number | undefined> {
   // `readReservation` is only a check: it throws if the UID is reserved for a service.
   const [head] = await Promise.all([readHead(store, target), readReservation(store, uid)]);
   return head?.value.state === "active" && head.value.lifecycleUid === uid ? head.revision : undefined;
@@ -106,11 +111,12 @@ async function apply(store: LedgerStore, key: string, found: Row<ObligationRow>)
   return trySetState(store, key, found, "terminal");
 }
 
-/** Whether retirement must wait for it. Other kinds of work are handed to a worker pool and stay `accepted`. */
+/** Whether retirement must wait for it. Other kinds of work stay `accepted` until their executor ends them. */
 const isUnsettled = ({ state, decision }: ObligationRow): boolean =>
   state === "provisional" || (state === "accepted" && decision === "self");
 
-async function trySetState(
+/** Does nothing if the row has changed since it was read. */
+export async function trySetState(
   store: LedgerStore,
   key: string,
   { value, revision }: Row<ObligationRow>,

@@ -3,6 +3,7 @@
  * call each command.
  */
 import { defineCluster } from "../contract/declare.ts";
+import { GoalAnswer, GoalArgs, GoalsAnswer, GoalsArgs } from "./goal-shapes.ts";
 import * as shape from "./reads-shapes.ts";
 import { RecipientsAnswer, RecipientsArgs } from "./recipients-shapes.ts";
 import { WatchAnswer, WatchArgs } from "./record-shapes.ts";
@@ -24,5 +25,7 @@ export const READS_CLUSTER = defineCluster({
     { name: "records", ...read, input: shape.RecordsArgs, output: shape.RecordsAnswer },
     { name: "watch", ...read, input: WatchArgs, output: WatchAnswer },
     { name: "recipients", ...read, input: RecipientsArgs, output: RecipientsAnswer },
+    { name: "goal", ...read, input: GoalArgs, output: GoalAnswer },
+    { name: "goals", ...read, input: GoalsArgs, output: GoalsAnswer },
   ],
 });

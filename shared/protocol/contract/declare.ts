@@ -42,7 +42,7 @@ export type ClusterDeclaration = {
 
 type Commands<C extends ClusterDeclaration> = C["commands"][number];
 export type CommandName<C extends ClusterDeclaration> = Commands<C>["name"];
-type Command<C extends ClusterDeclaration, N> = Extract<Commands<C>, { readonly name: N }>;
+export type Command<C extends ClusterDeclaration, N> = Extract<Commands<C>, { readonly name: N }>;
 
 /** The parsed arguments that a handler receives. */
 export type Args<C extends ClusterDeclaration, N extends CommandName<C>> =
@@ -58,6 +58,14 @@ export type Result<C extends ClusterDeclaration, N extends CommandName<C>> =
 export function defineCluster<const C extends ClusterDeclaration>(cluster: C): C {
   assertValidCluster(cluster);
   return cluster;
+}
+
+/** The default `admissionCeiling` of an action. It applies to the whole submission, including its envelope. */
+export const DEFAULT_CEILING: AdmissionCeiling = { maxBytes: 240 * 1024, maxDepth: 64, maxItems: 50_000 };
+
+/** Declares an action: a command whose requests are stored, and whose work survives a crash. */
+export function defineAction<const A extends Omit<CommandDeclaration, "class" | "effect">>(action: A) {
+  return { action: {}, admissionCeiling: DEFAULT_CEILING, ...action, class: "journal", effect: "write" } as const;
 }
 
 /** The fields shared by command declarations and command documents. */

@@ -37,6 +37,8 @@ export type AdmissionCeiling = z.infer<typeof AdmissionCeiling>;
 export const ActionMarker = z.looseObject({
   /** Time allowed between acceptance and the action's success signal. */
   readinessDeadlineMs: count.min(1).optional(),
+  /** Fails a running goal if its caller loses the capability. By default only acceptance checks it. */
+  reauthorize: z.boolean().optional(),
 });
 export type ActionMarker = z.infer<typeof ActionMarker>;
 

@@ -60,7 +60,7 @@ export function checkRequest(
   return { request, caller, target, authDigest: authDigest(request.auth) };
 }
 
-function checkOp(subject: EndpointRequestSubject, { op }: RequestFrame): void {
+export function checkOp(subject: Pick<EndpointRequestSubject, "endpoint" | "command">, { op }: RequestFrame): void {
   if (op.endpoint === subject.endpoint && op.command === subject.command) return;
   rejectBeforeExecution(ErrorCode.OpMismatch, "op does not match the subject");
 }

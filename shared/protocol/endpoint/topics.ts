@@ -1,6 +1,6 @@
 /**
  * Builds and parses topics, the final tokens of a subject that say what an endpoint's event or fact is about (§13.2).
- * Most concern features that no daemon serves yet: submissions (requests stored before they run), goals (runs of a
+ * Most concern submissions (requests stored before they run), goals (runs of a
  * long-running command) and checkpoints (where a goal waits to be resumed).
  *
  * Invariants

@@ -58,6 +58,14 @@ export const RECORD_KINDS = Object.freeze({
   },
   /** The personas that an owner has defined through the manager's API. */
   personas: { tokens: ["owner"], ...permanent, writer: "manager", reader: "daemon" },
+  /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
+  goal: {
+    tokens: ["endpoint", "owner", "actor", "uid", "goalId"],
+    ...permanent,
+    spec: "provisioner",
+    status: "provisioner",
+    reader: "daemon",
+  },
   /** A checkpoint's terms (`spec`), and its deadline and outcome (`status`). */
   cp: { tokens: ["endpoint", "token"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
   /** An answer offered to a checkpoint. */

@@ -73,6 +73,8 @@ export const GovernedCommand = z.strictObject({
   capability: z.string().regex(COMMAND_TOKEN).optional(),
   /** Absent if the command takes no target. */
   modes: z.array(z.enum(AuthzMode)).min(1).optional(),
+  /** Present if the command is submitted instead of called. */
+  journal: z.literal(true).optional(),
 });
 export type GovernedCommand = z.infer<typeof GovernedCommand>;
 

@@ -47,7 +47,17 @@ export function agent(who: Who): Expected[] {
         ...callsOf("delivery", who, ...MEMBER_READS),
         ...calls(who, "register", "caller-view", "checkpoint", "record"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),
-        ...callsOf("delivery", who, "durable-join", "durable-leave", "durable-list", "proof", "recipients"),
+        ...callsOf(
+          "delivery",
+          who,
+          "durable-join",
+          "durable-leave",
+          "durable-list",
+          "proof",
+          "recipients",
+          "goal",
+          "goals",
+        ),
         ...callsOf("com_example_echo", who, "say"),
         ...pub(
           `cotal.${s}.ep.all.com_example_echo.say.${caller(who)}.*`,

@@ -19,6 +19,7 @@ export function authLedger(who: Who): Expected[] {
     {
       account: "store",
       must: [
+        ...pub(`cotal.${s}.epf.*.dec.>`, `$JS.API.STREAM.MSG.GET.EPF_${s}`, `$KV.cotal_records_${s}.oblig.*.*.*.*.*.*`),
         ...sub(`_INBOX_${who.connId}.>`),
         ...looked.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`)),
         ...read.flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`)),

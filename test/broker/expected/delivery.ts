@@ -55,7 +55,9 @@ export function deliveryReader(who: Who): Expected[] {
       account: "front",
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
-        ...[...MEMBER_READS, "dm-history", "recipients"].flatMap((command) => servedBy(who, "delivery", command)),
+        ...[...MEMBER_READS, "dm-history", "recipients", "goal", "goals"].flatMap((command) =>
+          servedBy(who, "delivery", command),
+        ),
         ...pub(`cotal.${s}.ep.reply.delivery.${who.uid}.${who.epoch}.*.*.*.*`),
         ...pub(`cotal.${s}.ep.v1.reply.delivery.${who.uid}.${who.epoch}.*.*.*.*.*`),
       ],
@@ -84,6 +86,8 @@ export function deliveryReader(who: Who): Expected[] {
         ...pub(
           `$JS.API.STREAM.MSG.GET.EPE_${s}`,
           `$JS.API.STREAM.INFO.EPE_${s}`,
+          `$JS.API.STREAM.MSG.GET.EPF_${s}`,
+          `$JS.API.DIRECT.GET.EPF_${s}`,
           `$JS.API.STREAM.INFO.KV_cotal_records_${s}`,
         ),
         ...sub(`cotal.${s}.epe.*.*.*.ev.>`, `$KV.cotal_records_${s}.svc.>`, `$KV.cotal_records_${s}.*.record.>`),

@@ -8,6 +8,7 @@ export function ledger(who: Who): Expected[] {
     {
       account: "store",
       must: [
+        ...pub(`cotal.${s}.epf.*.dec.>`, `$JS.API.STREAM.MSG.GET.EPF_${s}`, `$KV.cotal_records_${s}.oblig.*.*.*.*.*.*`),
         ...sub(`_INBOX_${who.connId}.>`),
         ...own.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.MSG.GET.${stream}`)),
         ...pub(`$KV.cotal_auth_${s}.gate.>`, `$KV.cotal_auth_${s}.cred.>`, `$KV.cotal_auth_${s}.stage.>`),

@@ -29,6 +29,7 @@ export function service(who: Who): Expected[] {
     `cotal.${s}.epe.${endpoint}.${instance}.${at}.x`,
     `cotal.${s}.epr.${endpoint}.${instance}.${at}.svc.status`,
     `cotal.${s}.ept.${endpoint}.${instance}.${at}.t.schedule`,
+    `cotal.${s}.epx.${endpoint}.${instance}.${at}.request`,
   ];
   return [
     {
@@ -36,6 +37,9 @@ export function service(who: Who): Expected[] {
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
         ...served,
+        ...sub(`cotal.${s}.epx.${E}.${iid}.${epoch}.>`),
+        ...pub(`cotal.${s}.epx.${E}.${iid}.${epoch}.>`),
+        ...pub(`$JS.API.CONSUMER.MSG.NEXT.EPF_${s}.eff_${E}`, `$JS.ACK.EPF_${s}.eff_${E}.>`),
         ...pub(
           `cotal.${s}.ep.reply.${E}.${iid}.${epoch}.*.*.*.*`,
           `cotal.${s}.ep.v1.reply.${E}.${iid}.${epoch}.*.*.*.*.*`,

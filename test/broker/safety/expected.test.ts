@@ -27,6 +27,7 @@ import { probe } from "../expected/probe.ts";
 import { provisioner, provisionerDesk } from "../expected/provisioner.ts";
 import { SERVED, service } from "../expected/service.ts";
 import { backupReader, spaceRestorer } from "../expected/keepers.ts";
+import { canonicalizer } from "../expected/canonicalizer.ts";
 import { stateWriter } from "../expected/state-writer.ts";
 import { storeUpgrader } from "../expected/store-upgrader.ts";
 import { systemAdministrator } from "../expected/system-administrator.ts";
@@ -318,6 +319,18 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
     const credential = await daemonCredential(space, "history-purger", "store", scope);
     await expectHeld(credential, only(historyPurger(who(credential, "lab"))));
+  });
+
+  test.for(["front", "store"] as const)("W9.14 PF.01 PD.10 canonicalizer in %s", async (account) => {
+    const scope = { ...freshHolder(`u_${"d".repeat(26)}`, "provisioner"), space: "lab", epoch: EPOCH };
+    const credential = await daemonCredential(space, "canonicalizer", account, {
+      ...scope,
+      instanceId: scope.holder.uid,
+    });
+    await expectHeld(
+      credential,
+      only(canonicalizer(who(credential, "lab")).filter((found) => found.account === account)),
+    );
   });
 
   test("W9.14 PF.01 PD.10 state-writer", async () => {

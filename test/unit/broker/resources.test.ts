@@ -31,7 +31,7 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
     ["cotal.team.dlv.>", "cotal.team.dlvpos.*"],
     { max_msgs_per_subject: 1000, discard: "old", duplicate_window: 7200e9, allow_atomic: true, allow_msg_ttl: true },
   ],
-  ["EPJ_team", ["cotal.team.epj.>"], { discard: "new", duplicate_window: 100e6 }],
+  ["EPJ_team", ["cotal.team.epj.>"], { discard: "new", duplicate_window: 100e6, max_age: 7 * 86_400e9 }],
   ["EPF_team", ["cotal.team.epf.>"], { discard: "new", allow_direct: true, deny_delete: true, deny_purge: true }],
   ["EPE_team", ["cotal.team.epe.>"], { discard: "old", max_age: 7 * 86400e9 }],
   ["EPR_team", ["cotal.team.epr.>"], { discard: "new", max_age: 86_400e9 }],

@@ -187,6 +187,8 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
         "agent pub $JS.ACK.TASK_main.svc_reviewer.>",
         `dm-reader pub $JS.API.CONSUMER.MSG.NEXT.DM_main.dm_${own}`,
         `dm-reader pub $JS.ACK.DM_main.dm_${own}.>`,
+        "service pub $JS.API.CONSUMER.MSG.NEXT.EPF_main.eff_com_example_echo",
+        "service pub $JS.ACK.EPF_main.eff_com_example_echo.>",
       ].toSorted(),
     );
   });
@@ -501,6 +503,8 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "anycast-takes",
           "proof",
           "recipients",
+          "goal",
+          "goals",
         ].map((command) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`),
       ].toSorted(),
     );
@@ -575,6 +579,7 @@ describe("the daemons' profiles", () => {
         "pub $KV.cotal_records_main.uid.>",
         "pub $KV.cotal_records_main.lifecycle.>",
         "pub $KV.cotal_records_main.frontier.>",
+        "pub $KV.cotal_records_main.oblig.*.*.*.*.*.*",
         "pub $KV.cotal_acl_main.>",
         ...ISSUED,
       ].toSorted(),
@@ -605,6 +610,7 @@ describe("the daemons' profiles", () => {
         ),
         "pub $KV.cotal_auth_main.plane",
         ...ISSUED,
+        "pub $KV.cotal_records_main.oblig.*.*.*.*.*.*",
         ...["uid", "lifecycle", "frontier"].map((family) => `pub $KV.cotal_records_main.${family}.>`),
         "pub $KV.cotal_acl_main.>",
       ].toSorted(),

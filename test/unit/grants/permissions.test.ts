@@ -187,6 +187,8 @@ describe("W9.19 the exports of the store", () => {
         "$JS.ACK.DM_main.>",
         "$JS.ACK.DLV_main.>",
         "$JS.ACK.TASK_main.>",
+        "$JS.API.CONSUMER.MSG.NEXT.EPF_main.*",
+        "$JS.ACK.EPF_main.>",
       ].toSorted(),
     );
   });

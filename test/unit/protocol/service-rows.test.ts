@@ -205,6 +205,7 @@ describe("the kinds of records", () => {
       "epname endpoint.nameToken manager daemon false",
       "goaleff endpoint.owner.actor.uid.goalId.sourceSeq manager daemon false",
       "personas owner manager daemon false",
+      "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "cp endpoint.token state-writer/state-writer daemon false",
       "answer endpoint.token.id state-writer daemon false",
       "lifecycle owner.actor ledger daemon false",

@@ -1,0 +1,93 @@
+/** Reads a caller's own decisions, results and progress events. The caller's identity is part of every subject read. */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import {
+  parseEntry,
+  readDecision,
+  readFact,
+  readGoalDecision,
+  readGoalStatus,
+} from "../../../shared/broker/journal/facts.ts";
+import { directPage, leaderNext } from "../../../shared/broker/storage/reads.ts";
+import type {
+  GoalAnswer,
+  GoalArgs,
+  GoalEvent,
+  GoalsAnswer,
+  GoalsArgs,
+} from "../../../shared/protocol/api/goal-shapes.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { readEvent } from "../../../shared/protocol/endpoint/read-envelope.ts";
+import { DecisionFact, QuarantineFact } from "../../../shared/protocol/journal/facts.ts";
+import { MAX_PROGRESS_BYTES } from "../../../shared/protocol/journal/goal.ts";
+import {
+  type GoalRef,
+  factFilter,
+  factSubject,
+  parseDecisionSubject,
+  progressFilter,
+  submitterOf,
+} from "../../../shared/protocol/journal/subjects.ts";
+import type { Mediator } from "./dependencies.ts";
+import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+
+const PAGE_SIZE = 100;
+const READ_CONCURRENCY = 16;
+const MAX_LISTED_MESSAGE_LENGTH = 256;
+
+export async function goal(mediator: Mediator, caller: Caller, args: GoalArgs): Promise<GoalAnswer> {
+  const { endpoint, id, sourceSeq, eventsAfter } = args;
+  const ref = { ...submitterOf(caller), endpoint, id };
+  if (sourceSeq !== undefined) {
+    const subject = factSubject(mediator.space, endpoint, { family: "quar", sourceSeq });
+    const fact = await readFact(mediator, subject, QuarantineFact);
+    if (fact?.caller?.lifecycleUid === caller.uid) {
+      return { quarantined: { code: fact.error.code, message: fact.error.detail ?? fact.error.code } };
+    }
+  }
+  const decision = (await readDecision(mediator, ref)) ?? (await readGoalDecision(mediator, { ...ref, goalId: id }));
+  if (decision === undefined) return {};
+  const status = await readGoalStatus(mediator, ref, decision);
+  if (eventsAfter === undefined || status.goalId === undefined) return { status };
+  // Events are read after the status, so a terminal status comes with all of them.
+  const maxBytes = maxReplyBytes(mediator, SNAPSHOT_BYTES) - Buffer.byteLength(JSON.stringify(status));
+  return { status, ...(await readProgress(mediator, { ...ref, goalId: status.goalId }, eventsAfter, maxBytes)) };
+}
+
+async function readProgress(
+  { store, names, space }: Mediator,
+  ref: GoalRef,
+  after: number,
+  maxBytes: number,
+): Promise<GoalAnswer> {
+  const events: GoalEvent[] = [];
+  let cursor = after;
+  for (let reads = 0, bytes = 0; reads < PAGE_SIZE; reads += 1) {
+    const entry = await leaderNext(store, names.epe, progressFilter(space, ref), cursor + 1);
+    if (entry === undefined) return { events };
+    bytes += entry.data.length;
+    if (bytes > maxBytes && reads > 0) break;
+    cursor = entry.seq;
+    const read = entry.data.length > MAX_PROGRESS_BYTES ? undefined : readEvent(entry.subject, entry.data);
+    if (read?.ok !== true) continue;
+    const { instanceId, epoch } = read.subject;
+    events.push({ seq: entry.seq, ts: read.event.ts, instanceId, epoch, data: read.event.data });
+  }
+  return { events, cursor };
+}
+
+export async function goals(mediator: Mediator, caller: Caller, args: GoalsArgs): Promise<GoalsAnswer> {
+  const { endpoint, id, since, cursor } = args;
+  const page = await directPage(mediator.store, mediator.names.epf, {
+    filter: factFilter(mediator.space, "dec", { endpoint, id, submitter: submitterOf(caller) }),
+    batch: PAGE_SIZE,
+    ...(cursor === undefined && since !== undefined ? { startTimeMs: since } : { fromSeq: cursor ?? 1 }),
+  });
+  const listed = await mapConcurrent(page.messages, READ_CONCURRENCY, async (entry) => {
+    const ref = parseDecisionSubject(entry.subject);
+    if (ref === undefined) return [];
+    const { data: _, error, ...status } = await readGoalStatus(mediator, ref, parseEntry(DecisionFact, entry));
+    const summary = error && { code: error.code, message: error.message.slice(0, MAX_LISTED_MESSAGE_LENGTH) };
+    return [{ ...status, error: summary }];
+  });
+  return { goals: listed.flat(), cursor: page.nextSeq };
+}

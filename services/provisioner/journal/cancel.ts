@@ -1,0 +1,44 @@
+/**
+ * The reserved `cancel` command (§13.6). A goal's address includes its caller's lifecycle, so nobody else can name it.
+ *
+ * Invariant: the request is stored before the executor is signalled, so it also reaches one that takes over later.
+ */
+import { retryOnConflict } from "../../../shared/broker/errors.ts";
+import { readGoalDecision, readResult, readStatusRow, writeStatusRow } from "../../../shared/broker/journal/facts.ts";
+import { GOAL_DETAIL, type GoalStatus } from "../../../shared/protocol/api/goal-shapes.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { type ResultFact, goalStatusOf } from "../../../shared/protocol/journal/facts.ts";
+import type { CancelMode } from "../../../shared/protocol/journal/goal.ts";
+import type { GoalRef } from "../../../shared/protocol/journal/subjects.ts";
+import type { Journal } from "./context.ts";
+import { MAX_STATUS_ATTEMPTS, signalExecutor } from "./executors.ts";
+import { type AcceptedGoal, finishGoal, forcedOutcome } from "./finish.ts";
+
+export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMode): Promise<GoalStatus> {
+  const fact = await readGoalDecision(journal, ref);
+  if (fact?.decision !== "accepted") {
+    const message = `you have no accepted goal ${ref.goalId} at ${ref.endpoint}`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "list your goals with cotal goal list");
+  }
+  const goal = { ...ref, id: fact.id, fact };
+  const status = await retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
+    const before = await readStatusRow(journal, goal);
+    const result = await readResult(journal, goal);
+    if (result !== undefined) throw alreadyFinished(goal, result);
+    // A goal that never started has nothing to clean up.
+    const cancel = before.row.attempt === 0 || before.row.cancel === "terminate" ? "terminate" : mode;
+    return writeStatusRow(journal, goal, before, { state: "cancelling", cancel });
+  });
+  const outcome = await forcedOutcome(journal, goal, status.row);
+  const result = outcome && (await finishGoal(journal, goal, status, outcome));
+  void signalExecutor(journal, goal, status.row);
+  if (result !== undefined && result.state !== "cancelled") throw alreadyFinished(goal, result);
+  return { ...goalStatusOf(ref.endpoint, fact, result), state: result?.state ?? "cancelling" };
+}
+
+function alreadyFinished({ endpoint, goalId, fact }: AcceptedGoal, result: ResultFact): CotalError {
+  return new CotalError(ErrorCode.FailedPrecondition, `the goal ${goalId} has already finished: ${result.state}`, {
+    outcome: Outcome.NotExecuted,
+    details: [{ kind: GOAL_DETAIL, ...goalStatusOf(endpoint, fact, result) }],
+  });
+}

@@ -1,0 +1,99 @@
+/** What the canonicalizer and the goal writer of one space share. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { LRUCache } from "lru-cache";
+import { type FactWriter, readDecision } from "../../../shared/broker/journal/facts.ts";
+import { type JsonRow, readJson } from "../../../shared/broker/storage/json-rows.ts";
+import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
+import type { LedgerStore } from "../../../shared/ledger/store.ts";
+import type {
+  CheckpointHolder,
+  CheckpointRef,
+  CheckpointResponse,
+} from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import type { GoalStatus } from "../../../shared/protocol/api/goal-shapes.ts";
+import { type SpaceNames, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { containsCapability } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
+import type { Incarnation } from "../../../shared/protocol/endpoint/reply-subject.ts";
+import { type Work, workKey } from "../../../shared/protocol/journal/executor.ts";
+import type { AcceptanceFact } from "../../../shared/protocol/journal/facts.ts";
+import { type SubmissionRef, noticeSubject } from "../../../shared/protocol/journal/subjects.ts";
+import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { batchReads } from "./batch-reads.ts";
+import { type Contracts, createContracts } from "./contracts.ts";
+import type { JournalHooks } from "./telemetry.ts";
+
+export type JournalOptions = FactWriter & {
+  readonly front: NatsConnection;
+  readonly self: Incarnation;
+  readonly isOpen: boolean;
+  readonly hooks: JournalHooks;
+  readonly resumeCheckpoint: (
+    ref: CheckpointRef,
+    by: CheckpointHolder,
+    response: CheckpointResponse,
+  ) => Promise<unknown>;
+};
+
+export type Journal = JournalOptions & {
+  readonly names: SpaceNames;
+  /** Absent in an open space, where neither callers nor targets are checked. */
+  readonly ledger: LedgerStore | undefined;
+  readonly contracts: Contracts;
+  readonly readGrant: (key: string) => Promise<{ revision: number; capabilities: readonly string[] } | undefined>;
+  readonly readRecord: (key: string) => Promise<JsonRow | undefined>;
+  /** Recent acceptances, without their arguments. Facts never change, so these cannot be stale. */
+  readonly accepted: LRUCache<string, AcceptanceFact>;
+};
+
+const MAX_CACHED_ACCEPTANCES = 1024;
+
+export function createJournal(options: JournalOptions): Journal {
+  const { store, writer, space, isOpen } = options;
+  const names = spaceNames(space);
+  return {
+    ...options,
+    names,
+    ledger: isOpen ? undefined : brokerLedgerStore(store, writer, space),
+    contracts: createContracts(options),
+    readGrant: batchReads(async (key) => {
+      const row = await readJson(store, names.bucket.acl, key);
+      return row && { revision: row.revision, capabilities: AclRow.safeParse(row.value).data?.capabilities ?? [] };
+    }),
+    readRecord: batchReads((key) => readJson(store, names.bucket.records, key)),
+    accepted: new LRUCache({ max: MAX_CACHED_ACCEPTANCES }),
+  };
+}
+
+/** Returns the revision of the grant that gives the caller this capability, or `undefined` if it lacks it now. */
+export async function authorize(
+  journal: Journal,
+  ref: SubmissionRef,
+  capability?: string,
+): Promise<number | undefined> {
+  if (journal.isOpen || capability === undefined) return 0;
+  const grant = await journal.readGrant(ledgerKey.acl(ref, ref.uid));
+  // Daemons and workflow runs have no such row. Their profiles alone give them built-in commands.
+  if (grant === undefined) return isCoreEndpoint(ref.endpoint) ? 0 : undefined;
+  return grant.capabilities.some((held) => containsCapability(held, capability)) ? grant.revision : undefined;
+}
+
+export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {
+  const { v, id, op, goalId, from } = fact.request;
+  const { endpoint, command } = op;
+  const request = { v, id, goalId, op: { endpoint, command }, from: { id: from.id, name: "" } };
+  accepted.set(`${endpoint} ${workKey({ ...ref, sourceSeq: fact.sourceSeq })}`, {
+    ...fact,
+    request: { ...request, class: "journal", replyExpected: false },
+  });
+}
+
+export async function findAcceptance(journal: Journal, ref: SubmissionRef & Work): Promise<AcceptanceFact | undefined> {
+  const fact = journal.accepted.get(`${ref.endpoint} ${workKey(ref)}`) ?? (await readDecision(journal, ref));
+  return fact?.decision === "accepted" && fact.sourceSeq === ref.sourceSeq ? fact : undefined;
+}
+
+/** Tells the caller about a stored fact. Callers also poll, so a lost notice only delays them. */
+export function notify({ front, space }: Journal, ref: SubmissionRef, status: GoalStatus): void {
+  front.publish(noticeSubject(space, ref), Buffer.from(JSON.stringify(status)));
+}

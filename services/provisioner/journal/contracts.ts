@@ -1,0 +1,89 @@
+/** Finds the commands that an endpoint's instances have registered, for the canonicalizer to validate against. */
+import { LRUCache } from "lru-cache";
+import type { FactReader } from "../../../shared/broker/journal/facts.ts";
+import { allRows, leaderLast } from "../../../shared/broker/storage/reads.ts";
+import {
+  type BuiltinEndpoint,
+  builtinContract,
+  isBuiltinEndpoint,
+} from "../../../shared/protocol/api/builtin-contracts.ts";
+import { badRequest } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/protocol/contract/closure.ts";
+import type { CommandDocument } from "../../../shared/protocol/contract/documents.ts";
+import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
+import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
+import { endpointToken } from "../../../shared/protocol/endpoint/names.ts";
+import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+import { RegistrationSpec } from "../../../shared/protocol/ledger/service-rows.ts";
+import { readArgs } from "../../../shared/serve/answer.ts";
+import { batchReads } from "./batch-reads.ts";
+
+export type RegisteredCommand = {
+  readonly document: CommandDocument;
+  /** Throws a `CotalError` if the arguments are invalid. */
+  readonly checkArgs: (args: unknown) => void;
+};
+
+/** Lists have every registered version of each command, latest first, because instances are upgraded one by one. */
+export type Contracts = {
+  readonly cached: (endpoint: string) => readonly RegisteredCommand[];
+  readonly refresh: (endpoint: string) => Promise<readonly RegisteredCommand[]>;
+};
+
+/** Commands by cluster digest, from the registrations before the sequence `cursor`. */
+type Known = { readonly cursor: number; readonly clusters: ReadonlyMap<string, readonly RegisteredCommand[]> };
+
+const MAX_CACHED_ENDPOINTS = 256;
+
+export function createContracts({ store, space }: FactReader): Contracts {
+  const names = spaceNames(space);
+  const validators = createValidators();
+  const known = new LRUCache<string, Known & { commands: RegisteredCommand[] }>({ max: MAX_CACHED_ENDPOINTS });
+  const fetch: FetchArtifact = async (digest) =>
+    (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+
+  const loadCommand = async (document: CommandDocument): Promise<RegisteredCommand> => {
+    const hasSchema = document.class === "journal" && document.inputDigest !== VOID.digest;
+    const input = hasSchema ? await fetchSchemaClosure(document.inputDigest, fetch) : VOID;
+    const checkArgs = (args: unknown): void => {
+      const [problem] = validators.of(input).check(args);
+      if (problem !== undefined) throw badRequest(`args${problem.path} ${problem.message}`);
+    };
+    return { document, checkArgs };
+  };
+
+  const readRegistrations = async (endpoint: string): Promise<Known> => {
+    let cursor = known.get(endpoint)?.cursor ?? 1;
+    const clusters = new Map(known.get(endpoint)?.clusters);
+    const filter = `svc.${endpointToken(endpoint)}.*.spec`;
+    for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: 100, via: "leader" })) {
+      cursor = row.seq + 1;
+      for (const digest of RegistrationSpec.safeParse(parseJson(row.data)).data?.clusterDigests ?? []) {
+        if (clusters.has(digest)) continue;
+        clusters.set(digest, await Promise.all((await fetchCluster(digest, fetch)).commands.map(loadCommand)));
+      }
+    }
+    return { cursor, clusters };
+  };
+
+  return {
+    cached: (endpoint) => known.get(endpoint)?.commands ?? [],
+    refresh: batchReads(async (endpoint) => {
+      const found = isBuiltinEndpoint(endpoint) ? builtinCommands(endpoint) : await readRegistrations(endpoint);
+      const commands = [...found.clusters.values()].toReversed().flat();
+      known.set(endpoint, { ...found, commands });
+      return commands;
+    }),
+  };
+}
+
+function builtinCommands(endpoint: BuiltinEndpoint): Known {
+  const commands = [...builtinContract(endpoint).commands.values()].map(({ document, declaration }) => ({
+    document,
+    checkArgs: (args: unknown) => void readArgs(declaration.input, args),
+  }));
+  return { cursor: 1, clusters: new Map([[endpoint, commands]]) };
+}

@@ -1,0 +1,102 @@
+/**
+ * Ends accepted work (§13.6).
+ *
+ * Invariants
+ * 1. The first result wins. Later attempts return it and complete the writes that follow it.
+ * 2. A goal's status row exists before its result, so creating the row proves that the goal has not finished.
+ */
+import { isConflict } from "../../../shared/broker/errors.ts";
+import { type StoredStatus, createFact, readStatusRow, writeStatusRow } from "../../../shared/broker/journal/facts.ts";
+import { activeHeadRevision } from "../../../shared/ledger/lifecycle/obligations.ts";
+import { closeObligation, retiredTarget } from "../../../shared/ledger/lifecycle/submissions.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import {
+  type AcceptanceFact,
+  EffectFact,
+  type GoalStatusRow,
+  ResultFact,
+  goalStatusOf,
+  resultFact,
+} from "../../../shared/protocol/journal/facts.ts";
+import { type GoalOutcome, goalErrorOf, isTerminal } from "../../../shared/protocol/journal/goal.ts";
+import {
+  type GoalRef,
+  type SubmissionRef,
+  effectSubject,
+  resultSubject,
+} from "../../../shared/protocol/journal/subjects.ts";
+import { type Journal, authorize, notify } from "./context.ts";
+
+export type Accepted = SubmissionRef & { readonly fact: AcceptanceFact };
+export type AcceptedGoal = Accepted & GoalRef;
+
+/** Returns the result that was stored first. */
+export async function finishGoal(
+  journal: Journal,
+  goal: AcceptedGoal,
+  status: StoredStatus,
+  outcome: GoalOutcome,
+): Promise<ResultFact> {
+  const proposed = resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now());
+  const result = await createFact(journal, resultSubject(journal.space, goal), ResultFact, proposed);
+  if (result === proposed) journal.hooks.onFinished(result.state);
+  return completeGoal(journal, goal, status, result);
+}
+
+/** Everything that follows the result: the notice, the terminal status and the end of the obligation. */
+export async function completeGoal(
+  journal: Journal,
+  goal: AcceptedGoal,
+  status: StoredStatus,
+  result: ResultFact,
+): Promise<ResultFact> {
+  notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact, result), attempt: status.row.attempt });
+  for (let current = status; !isTerminal(current.row.state);) {
+    current = await writeStatusRow(journal, goal, current, { state: result.state }).catch((error: unknown) => {
+      if (isConflict(error)) return readStatusRow(journal, goal);
+      throw error;
+    });
+  }
+  if (journal.ledger !== undefined) await closeObligation(journal.ledger, goal, goal.fact);
+  return result;
+}
+
+/** Ends a journal command that is not an action. */
+export async function finishEffect(
+  journal: Journal,
+  work: Accepted,
+  end: Pick<EffectFact, "outcome" | "cancelled" | "error">,
+): Promise<void> {
+  const { id, fingerprint, caller, sourceSeq } = work.fact;
+  const proposed: EffectFact = { v: 1, id, fingerprint, caller, sourceSeq, ts: Date.now(), ...end };
+  const effect = await createFact(journal, effectSubject(journal.space, work), EffectFact, proposed);
+  notify(journal, work, goalStatusOf(work.endpoint, work.fact, effect));
+  if (journal.ledger !== undefined) await closeObligation(journal.ledger, work, work.fact);
+}
+
+export const readinessLeftMs = ({ ts, readinessDeadlineMs }: AcceptanceFact): number | undefined =>
+  readinessDeadlineMs === undefined ? undefined : Math.max(0, ts + readinessDeadlineMs - Date.now());
+
+/** Returns the outcome of work that must end now, whatever its handler is doing. */
+export async function forcedOutcome(
+  journal: Journal,
+  work: Accepted,
+  status?: GoalStatusRow,
+): Promise<GoalOutcome | undefined> {
+  const { target, requires, readinessDeadlineMs } = work.fact;
+  const { ledger } = journal;
+  if (status?.cancel === "terminate") {
+    return { state: "cancelled", error: { code: ErrorCode.Cancelled, message: "the goal was cancelled" } };
+  }
+  if (readinessLeftMs(work.fact) === 0) {
+    const message = `the action did not confirm success within ${readinessDeadlineMs} ms`;
+    const next = "check whether the work took effect before you submit it again";
+    return { state: "uncertain", error: { code: ErrorCode.DeadlineExceeded, message, next } };
+  }
+  if (target && ledger && (await activeHeadRevision(ledger, target, target.lifecycleUid)) === undefined) {
+    return { state: "expired", error: goalErrorOf(retiredTarget(target)) };
+  }
+  if ((await authorize(journal, work, requires)) !== undefined) return undefined;
+  const message = `the caller no longer has the capability ${requires}`;
+  return { state: "failed", error: { code: ErrorCode.PermissionDenied, message } };
+}

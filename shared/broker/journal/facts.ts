@@ -1,0 +1,113 @@
+/** Reads and creates what is stored about submissions. All reads go to the stream leader. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { z } from "zod";
+import type { GoalStatus } from "../../protocol/api/goal-shapes.ts";
+import { parseJson } from "../../protocol/base/json.ts";
+import { bucketStream, spaceNames } from "../../protocol/base/names.ts";
+import {
+  BindFact,
+  DecisionFact,
+  EffectFact,
+  GoalStatusRow,
+  ResultFact,
+  goalStatusOf,
+} from "../../protocol/journal/facts.ts";
+import {
+  type GoalRef,
+  type SubmissionRef,
+  bindSubject,
+  decisionSubject,
+  effectSubject,
+  goalStatusSubject,
+  resultSubject,
+} from "../../protocol/journal/subjects.ts";
+import { isConflict } from "../errors.ts";
+import { unreadableRowError } from "../storage/json-rows.ts";
+import { type StoredEntry, leaderLast } from "../storage/leader.ts";
+import type { Writer } from "../storage/write.ts";
+
+/** `store` is a connection to the space's store account. */
+export type FactReader = { readonly store: NatsConnection; readonly space: string };
+export type FactWriter = FactReader & { readonly writer: Writer };
+
+export function parseEntry<T>(schema: z.ZodType<T>, { subject, data }: StoredEntry): T {
+  const parsed = schema.safeParse(parseJson(data));
+  if (parsed.success) return parsed.data;
+  throw unreadableRowError(subject);
+}
+
+export async function readFact<T>(
+  { store, space }: FactReader,
+  subject: string,
+  schema: z.ZodType<T>,
+): Promise<T | undefined> {
+  const entry = await leaderLast(store, spaceNames(space).epf, subject);
+  return entry && parseEntry(schema, entry);
+}
+
+/** Returns `fact` itself if it was stored, and otherwise the fact that was there first. */
+export async function createFact<T>(facts: FactWriter, subject: string, schema: z.ZodType<T>, fact: T): Promise<T> {
+  try {
+    await facts.writer.create(spaceNames(facts.space).epf, subject, Buffer.from(JSON.stringify(fact)));
+    return fact;
+  } catch (error) {
+    const first = isConflict(error) ? await readFact(facts, subject, schema) : undefined;
+    if (first === undefined) throw error;
+    return first;
+  }
+}
+
+export const readDecision = (facts: FactReader, ref: SubmissionRef): Promise<DecisionFact | undefined> =>
+  readFact(facts, decisionSubject(facts.space, ref), DecisionFact);
+
+export const readResult = (facts: FactReader, goal: GoalRef): Promise<ResultFact | undefined> =>
+  readFact(facts, resultSubject(facts.space, goal), ResultFact);
+
+export const readEffect = (facts: FactReader, ref: SubmissionRef): Promise<EffectFact | undefined> =>
+  readFact(facts, effectSubject(facts.space, ref), EffectFact);
+
+/** The decision on the submission that owns a goal id. */
+export async function readGoalDecision(facts: FactReader, goal: GoalRef): Promise<DecisionFact | undefined> {
+  const bind = await readFact(facts, bindSubject(facts.space, goal), BindFact);
+  const decision = bind && (await readDecision(facts, { ...goal, id: bind.id }));
+  return decision?.fingerprint === bind?.fingerprint ? decision : undefined;
+}
+
+export type StoredStatus = { readonly row: GoalStatusRow; readonly revision: number };
+
+/** A goal's status until its row is first written. */
+export const NOT_STARTED: StoredStatus = { row: { v: 1, state: "accepted", attempt: 0, ts: 0 }, revision: 0 };
+
+export async function readStatusRow({ store, space }: FactReader, goal: GoalRef): Promise<StoredStatus> {
+  const entry = await leaderLast(store, bucketStream(spaceNames(space).bucket.records), goalStatusSubject(space, goal));
+  return entry === undefined ? NOT_STARTED : { row: parseEntry(GoalStatusRow, entry), revision: entry.seq };
+}
+
+/** Throws `conflict` if the row has changed since `before` was read. */
+export async function writeStatusRow(
+  { writer, space }: FactWriter,
+  goal: GoalRef,
+  before: StoredStatus,
+  change: Partial<GoalStatusRow>,
+): Promise<StoredStatus> {
+  const row = { ...before.row, checkpoint: undefined, prompt: undefined, ...change, ts: Date.now() };
+  const stream = bucketStream(spaceNames(space).bucket.records);
+  const write = [stream, goalStatusSubject(space, goal), Buffer.from(JSON.stringify(row))] as const;
+  const revision = await (before.revision === 0 ? writer.create(...write) : writer.cas(...write, before.revision));
+  return { row, revision };
+}
+
+/** Adds the current state and any result to a decision. */
+export async function readGoalStatus(
+  facts: FactReader,
+  ref: SubmissionRef,
+  decision: DecisionFact,
+): Promise<GoalStatus> {
+  if (decision.decision === "rejected") return goalStatusOf(ref.endpoint, decision);
+  const { goalId } = decision.request;
+  if (goalId === undefined) return goalStatusOf(ref.endpoint, decision, await readEffect(facts, ref));
+  // The result is written before the terminal row, so in this order a terminal state never lacks its result.
+  const { state, attempt, checkpoint, prompt } = (await readStatusRow(facts, { ...ref, goalId })).row;
+  const result = await readResult(facts, { ...ref, goalId });
+  return { ...goalStatusOf(ref.endpoint, decision, result), attempt, ...(result ? {} : { state, checkpoint, prompt }) };
+}

@@ -1,0 +1,80 @@
+/** Submits actions and opens their goals, for one caller on one connection (§13.6). */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { ReadCommand } from "../../grants/commands.ts";
+import { GoalAnswer, GoalsAnswer } from "../../protocol/api/goal-shapes.ts";
+import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
+import { DEFAULT_DEADLINE_MS } from "../../protocol/endpoint/envelope.ts";
+import { type Caller, EndpointName } from "../../protocol/endpoint/grammar.ts";
+import { submitterOf } from "../../protocol/journal/subjects.ts";
+import { builtinDigests } from "../rpc/builtin-digests.ts";
+import { callOn } from "../rpc/caller.ts";
+import { closedBeforeSend } from "../rpc/rail-errors.ts";
+import type { Rail } from "../rpc/rail.ts";
+import { checkDeadline } from "../rpc/request.ts";
+import { type GoalDeps, openGoal } from "./handle.ts";
+import { type Notices, subscribeToNotices } from "./notices.ts";
+import { type SubmittedCommand, encodeSubmission, sendSubmission } from "./submit.ts";
+import type { Goals } from "./types.ts";
+
+export type GoalsOptions = {
+  readonly nc: NatsConnection;
+  readonly rail: Rail;
+  readonly caller: Caller;
+  /** Display name in `from`. */
+  readonly name: string;
+  /** Finds a command's contract and checks the arguments. By default only untargeted built-in actions are known. */
+  readonly resolve?: (
+    endpoint: string,
+    command: string,
+    args: unknown,
+    deadlineMs: number,
+  ) => Promise<SubmittedCommand>;
+};
+
+const READ_TIMEOUT_MS = 5000;
+
+export function createGoals({ nc, rail, caller, name, resolve = builtinAction }: GoalsOptions): Goals {
+  const call = callOn(rail);
+  const submitter = submitterOf(caller);
+  let notices: Notices | undefined;
+  const deps: GoalDeps & { readonly name: string } = {
+    nc,
+    rail,
+    name,
+    submitter,
+    watch: (endpoint, id) => {
+      if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(`the goal ${id}`);
+      return (notices ??= subscribeToNotices(nc, rail.space, submitter))(endpoint, id);
+    },
+    read: async (args, deadlineMs = READ_TIMEOUT_MS) =>
+      GoalAnswer.parse((await call(EndpointName.Delivery, ReadCommand.Goal, args, { deadlineMs })).data),
+  };
+  return {
+    open: (endpoint, id) => openGoal(deps, endpoint, id),
+    submit: async (endpoint, command, args, options = {}) => {
+      const { deadlineMs = DEFAULT_DEADLINE_MS } = options;
+      checkDeadline(deadlineMs);
+      const deadline = performance.now() + deadlineMs;
+      const contract = await resolve(endpoint, command, args, deadlineMs);
+      const submission = encodeSubmission(deps, endpoint, contract, args, { ...options, deadlineMs });
+      await sendSubmission(deps, submission, deadline);
+      return openGoal(deps, endpoint, submission.id, options.id === undefined);
+    },
+    list: async function* (filter = {}) {
+      let cursor: number | undefined;
+      do {
+        const page = GoalsAnswer.parse(
+          (await call(EndpointName.Delivery, ReadCommand.Goals, { ...filter, cursor })).data,
+        );
+        yield* page.goals;
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+    },
+  };
+}
+
+async function builtinAction(endpoint: string, name: string): Promise<SubmittedCommand> {
+  const digests = builtinDigests(endpoint, name);
+  if (digests === undefined) throw notExecuted(ErrorCode.NotFound, `${endpoint} has no built-in action ${name}`);
+  return { ...digests, name, class: "journal", targeted: false, action: {} };
+}

@@ -1,0 +1,93 @@
+/** Submits to any endpoint by its published contract, which comes from the registry if no instance is running. */
+import { isCode } from "../../broker/errors.ts";
+import { ErrorCode } from "../../protocol/base/errors.ts";
+import { type FetchArtifact, documentClosure } from "../../protocol/contract/closure.ts";
+import { contractDocument } from "../../protocol/contract/contract.ts";
+import { fetchCluster } from "../../protocol/contract/resolve.ts";
+import { createValidators } from "../../protocol/contract/validators.ts";
+import { DESCRIBE } from "../../protocol/endpoint/names.ts";
+import { createArtifacts } from "../rpc/artifacts.ts";
+import type { Call } from "../rpc/caller.ts";
+import { checkArgs } from "../rpc/endpoint-client.ts";
+import { readEndpoints } from "../rpc/registry.ts";
+import { type VerifiedCommand, createResolver } from "../rpc/resolve.ts";
+import { type GoalsOptions, createGoals } from "./goals.ts";
+import type { Goals } from "./types.ts";
+
+const DESCRIBE_TIMEOUT_MS = 3000;
+const READ_TIMEOUT_MS = 10_000;
+
+export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
+  let resolver: ReturnType<typeof createActionResolver> | undefined;
+  const goals = createGoals({
+    ...options,
+    resolve: (...args) => (resolver ??= createActionResolver(call)).resolve(...args),
+  });
+  return {
+    ...goals,
+    submit: (endpoint, command, args, submitOptions) =>
+      goals.submit(endpoint, command, args, submitOptions).catch((thrown: unknown) => {
+        if (!isCode(thrown, ErrorCode.ContractMismatch)) throw thrown;
+        resolver?.forget(endpoint);
+        // The rejection is permanent for its id, so only a generated id can be tried again.
+        if (submitOptions?.id !== undefined) throw thrown;
+        return goals.submit(endpoint, command, args, submitOptions);
+      }),
+  };
+}
+
+function createActionResolver(call: Call) {
+  const validators = createValidators();
+  const fetch = createArtifacts({ call, deadlineMs: READ_TIMEOUT_MS });
+  const resolver = createResolver({
+    fetch,
+    describe: async (endpoint) => {
+      try {
+        const { data, ...by } = await call(endpoint, DESCRIBE, undefined, { deadlineMs: DESCRIBE_TIMEOUT_MS });
+        return { data, by };
+      } catch (thrown) {
+        const isDown = isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.DeadlineExceeded);
+        const registered = isDown ? await describeFromRegistry(call, fetch, endpoint) : undefined;
+        if (registered === undefined) throw thrown;
+        return registered;
+      }
+    },
+  });
+  return {
+    forget: resolver.forget,
+    /** Checks the arguments too, because a rejection would use up the goal's id. */
+    resolve: async (
+      endpoint: string,
+      name: string,
+      args: unknown,
+      deadlineMs: number,
+    ): Promise<VerifiedCommand["command"]> => {
+      const cached = resolver.ready(endpoint, name);
+      if (cached !== undefined && validators.of(cached.input).check(args).length === 0) return cached.command;
+      // Arguments that fail the cached schema may be valid under a newer one.
+      if (cached !== undefined) resolver.forget(endpoint);
+      const { command, input } = await resolver.command(endpoint, name, deadlineMs);
+      checkArgs(validators, input, args, `${endpoint} ${name}`);
+      return command;
+    },
+  };
+}
+
+/** Builds the descriptor of the most recently registered instance. */
+async function describeFromRegistry(call: Call, fetch: FetchArtifact, endpoint: string) {
+  const instances = await readEndpoints(call, READ_TIMEOUT_MS, endpoint);
+  const [latest] = instances.toSorted((a, b) => b.registrationRevision - a.registrationRevision);
+  if (latest === undefined) return undefined;
+  const { instanceId, epoch = 0, protocol, registrationRevision, clusterDigests } = latest;
+  const clusters = await Promise.all(
+    clusterDigests.map(async (digest) => ({ ...(await fetchCluster(digest, fetch)), digest })),
+  );
+  const commands = clusters.flatMap(({ urn, commands: declared }) =>
+    declared.map((command) => ({
+      ...command,
+      cluster: urn,
+      contractDigest: documentClosure(contractDocument(urn, command)).digest,
+    })),
+  );
+  return { data: { endpoint, protocol, registrationRevision, clusters, commands }, by: { instanceId, epoch } };
+}

@@ -1,0 +1,148 @@
+/**
+ * Appends a submission and waits for its decision (§13.4).
+ *
+ * Invariants
+ * 1. It carries no `Nats-Msg-Id`. A retry is appended again, and the canonicalizer gives all copies one decision.
+ * 2. An error after the first append names the goal, so that the caller can look it up instead of repeating the work.
+ */
+import { randomUUID } from "node:crypto";
+import { backoffDelay } from "../../async/backoff.ts";
+import { numberIn, parseApiResponse } from "../../broker/api.ts";
+import { request } from "../../broker/connection/requests.ts";
+import { toPublishError } from "../../broker/storage/write.ts";
+import { GOAL_DETAIL, type GoalStatus } from "../../protocol/api/goal-shapes.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
+import { dotForm } from "../../protocol/base/principals.ts";
+import type { CommandDocument } from "../../protocol/contract/documents.ts";
+import { DeliveryClass, ENVELOPE_VERSION } from "../../protocol/endpoint/envelope.ts";
+import { planeSubject } from "../../protocol/endpoint/planes.ts";
+import { fingerprintOf } from "../../protocol/journal/fingerprint.ts";
+import { MAX_GOAL_BYTES } from "../../protocol/journal/goal.ts";
+import { DEFAULT_CEILING } from "../../protocol/contract/declare.ts";
+import { parseStrictJson } from "../../protocol/journal/strict-json.ts";
+import { encodeTarget } from "../rpc/call-target.ts";
+import { notSerialisableError } from "../rpc/rail-errors.ts";
+import { type GoalDeps, POLL, goalFailure, unlessTransient } from "./handle.ts";
+import type { SubmitOptions } from "./types.ts";
+
+export type SubmittedCommand = Pick<
+  CommandDocument,
+  "name" | "class" | "inputDigest" | "outputDigest" | "targeted" | "modes" | "action" | "admissionCeiling"
+>;
+
+export type Submission = {
+  readonly endpoint: string;
+  readonly id: string;
+  readonly subject: string;
+  readonly bytes: Uint8Array;
+  /** Absent for a generated id, which cannot conflict. */
+  readonly fingerprint: string | undefined;
+};
+
+const ATTEMPT_MS = 2500;
+
+/** Throws for anything that the canonicalizer would quarantine. */
+export function encodeSubmission(
+  { rail, submitter, name }: GoalDeps & { readonly name: string },
+  endpoint: string,
+  command: SubmittedCommand,
+  args: unknown,
+  options: SubmitOptions,
+): Submission {
+  const { id = randomUUID(), deadlineMs, traceparent } = options;
+  const { inputDigest, outputDigest, admissionCeiling: ceiling = DEFAULT_CEILING } = command;
+  const label = `${endpoint} ${command.name}`;
+  if (command.class !== DeliveryClass.Journal) {
+    throw notExecuted(ErrorCode.ClassMismatch, `${label} is not an action`, "call it instead, as with cotal call");
+  }
+  const { block, body: target } = encodeTarget(command, options.target);
+  const address = {
+    plane: "epj",
+    endpoint,
+    command: command.name,
+    ...submitter,
+    ...(block && { target: block }),
+  } as const;
+  const envelope = {
+    v: ENVELOPE_VERSION,
+    id,
+    op: { endpoint, command: command.name, inputDigest, outputDigest },
+    class: DeliveryClass.Journal,
+    replyExpected: false,
+    goalId: command.action && id,
+    target,
+    args,
+    from: { id: dotForm(submitter), name },
+    deadlineMs,
+    correlation: traceparent === undefined ? undefined : { traceparent },
+  };
+  let bytes: Uint8Array;
+  try {
+    bytes = Buffer.from(JSON.stringify(envelope));
+  } catch (cause) {
+    throw notSerialisableError(label, cause);
+  }
+  const sent = parseStrictJson(bytes, { ...ceiling, maxBytes: Math.min(ceiling.maxBytes, MAX_GOAL_BYTES) });
+  const fingerprint = options.id === undefined ? undefined : fingerprintOf(address, sent as Record<string, unknown>);
+  return { endpoint, id, subject: planeSubject(rail.space, address), bytes, fingerprint };
+}
+
+/** Resolves once the submission is accepted. `deadline` is a `performance.now()` time. */
+export async function sendSubmission(deps: GoalDeps, submission: Submission, deadline: number): Promise<void> {
+  const { endpoint, id, fingerprint } = submission;
+  const decision = await awaitDecision(deps, submission, deadline);
+  if (fingerprint !== undefined && (decision.fingerprint ?? fingerprint) !== fingerprint) {
+    const message = `the id ${id} was already used for a different request to ${endpoint}`;
+    throw notExecuted(ErrorCode.Conflict, message, `use a new id, or see the existing goal with cotal goal show ${id}`);
+  }
+  if (decision.state === "rejected") throw goalFailure({ endpoint, id, ...decision });
+}
+
+type Decision = Pick<GoalStatus, "state" | "error"> & { readonly fingerprint?: string };
+
+async function awaitDecision(deps: GoalDeps, submission: Submission, deadline: number): Promise<Decision> {
+  const { endpoint, id } = submission;
+  const left = (maxMs: number): number => Math.max(1, Math.floor(Math.min(maxMs, deadline - performance.now())));
+  const watch = deps.watch(endpoint, id);
+  let sourceSeq: number | undefined;
+  let polls = 0;
+  try {
+    do {
+      sourceSeq ??= await append(deps, submission, left(ATTEMPT_MS));
+      await watch.changed(left(backoffDelay(POLL, polls++)));
+      const notice = watch.latest();
+      if (notice !== undefined) return notice;
+      const answer = await unlessTransient(deps.nc, deps.read({ endpoint, id, sourceSeq }, left(ATTEMPT_MS)));
+      if (answer?.quarantined !== undefined) return { state: "rejected", error: answer.quarantined };
+      if (answer?.status?.id === id) return answer.status;
+    } while (performance.now() < deadline);
+    throw new CotalError(ErrorCode.DeadlineExceeded, "no decision arrived in time");
+  } catch (thrown) {
+    const cause = toCotalError(thrown);
+    if (polls === 0 && cause.outcome === Outcome.NotExecuted) throw cause;
+    throw new CotalError(cause.code, `the goal ${id} may still be accepted by ${endpoint}: ${cause.message}`, {
+      outcome: Outcome.Unknown,
+      next: `submit it again with the same id, or check it with cotal goal show ${id}`,
+      details: [{ kind: GOAL_DETAIL, endpoint, id }],
+      cause,
+    });
+  } finally {
+    watch.stop();
+  }
+}
+
+/** Returns the stream sequence, or `undefined` if the broker is unavailable. */
+async function append(
+  { nc }: GoalDeps,
+  { endpoint, subject, bytes }: Submission,
+  timeoutMs: number,
+): Promise<number | undefined> {
+  const action = `submit to ${endpoint}`;
+  try {
+    return numberIn(parseApiResponse((await request(nc, subject, bytes, { timeoutMs })).data, action), "seq");
+  } catch (thrown) {
+    const error = toPublishError(thrown, action);
+    if (error.code === ErrorCode.Unavailable && !nc.isClosed()) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * Messages between the provisioner and an executor: an endpoint instance that runs goals. An executor cannot write to
+ * the store, so the provisioner checks its epoch and writes for it. Every request is safe to repeat.
+ */
+import { z } from "zod";
+import { ID_TOKEN } from "../base/grammar.ts";
+import { count } from "../contract/documents.ts";
+import { GoalError, GoalOutcome } from "./goal.ts";
+
+/** How long an executor may stay silent before its goals are offered to others. */
+export const GOAL_LEASE_MS = 6000;
+
+/** A goal's status shows this much of its prompt. */
+export const MAX_PROMPT_LENGTH = 300;
+
+/** Names an accepted submission to the executor's endpoint. */
+export const Work = z.object({
+  owner: z.string(),
+  actor: z.string(),
+  uid: z.string(),
+  id: z.string(),
+  sourceSeq: count,
+});
+export type Work = z.infer<typeof Work>;
+
+/** Also the payload of a signal, which asks an executor to check this work and to say whether it is running it. */
+export const workKey = ({ owner, actor, uid, id, sourceSeq }: Work): string =>
+  `${owner}.${actor}.${uid}.${id}.${sourceSeq}`;
+
+export const ExecutorRequest = z.discriminatedUnion("op", [
+  // Creates the endpoint's consumers.
+  z.object({ op: z.literal("open") }),
+  z.object({ op: z.literal("start"), work: Work }),
+  // Reports the current state and asks whether to continue.
+  z.object({
+    op: z.literal("check"),
+    work: Work,
+    state: z.enum(["running", "waiting"]),
+    checkpoint: z.string().regex(ID_TOKEN).optional(),
+    prompt: z.string().max(MAX_PROMPT_LENGTH).optional(),
+  }),
+  z.object({ op: z.literal("finish"), work: Work, outcome: GoalOutcome }),
+]);
+export type ExecutorRequest = z.infer<typeof ExecutorRequest>;
+
+export const Instruction = z.object({
+  /**
+   * - `run`: start or continue.
+   * - `cancel`: abort the handler, then report how it ended.
+   * - `done`: the work has a result; acknowledge it.
+   * - `drop`: the work belongs to another process; stop without acknowledging.
+   * - `retry`: the request failed.
+   */
+  next: z.enum(["run", "cancel", "done", "drop", "retry"]),
+  error: GoalError.optional(),
+  attempt: count.optional(),
+  /** The time left until the readiness deadline. */
+  checkInMs: count.optional(),
+});
+export type Instruction = z.infer<typeof Instruction>;

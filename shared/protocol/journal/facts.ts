@@ -1,0 +1,140 @@
+/**
+ * What is stored about a submission (§13.4, §13.6). Each fact is created once on its own subject, so the first writer
+ * wins. Only a goal's status row changes. Times are in epoch milliseconds.
+ */
+import { z } from "zod";
+import type { GoalStatus } from "../api/goal-shapes.ts";
+import { canonicalDigest } from "../base/canonical.ts";
+import type { CotalError } from "../base/errors.ts";
+import { dotForm } from "../base/principals.ts";
+import { count } from "../contract/documents.ts";
+import { BodyTarget, EndpointRequest } from "../endpoint/envelope.ts";
+import { AuthzMode } from "../endpoint/modes.ts";
+import { CancelMode, GOAL_STATES, GoalError, GoalOutcome } from "./goal.ts";
+import type { SubmissionRef, Submitter } from "./subjects.ts";
+
+const FactCaller = z.object({ id: z.string(), lifecycleUid: z.string() });
+const FactError = z.object({ code: z.string(), detail: z.string().optional() });
+const stamp = { v: z.literal(1), ts: count };
+/** `sourceSeq` is the submission's stream sequence. */
+const submission = { ...stamp, id: z.string(), fingerprint: z.string(), sourceSeq: count };
+
+/** The route on which any one instance of the endpoint executes accepted work. */
+export const EFFECTS_ROUTE = "effects";
+
+/** Has everything needed to run the command, so that nobody reads the untrusted submission again. */
+export const AcceptanceFact = z.object({
+  ...submission,
+  decision: z.literal("accepted"),
+  request: EndpointRequest,
+  caller: FactCaller,
+  authz: z.enum(AuthzMode).optional(),
+  target: BodyTarget.optional(),
+  contractDigests: z.object({ input: z.string(), output: z.string() }),
+  /** The revision of the caller's grant that was checked, and the provisioner's epoch. */
+  authzDecision: z.object({ revision: count, epoch: count }),
+  route: z.string(),
+  readinessDeadlineMs: count.optional(),
+  /** A capability that the caller must keep while the goal runs. */
+  requires: z.string().optional(),
+});
+export type AcceptanceFact = z.infer<typeof AcceptanceFact>;
+
+export const RejectionFact = z.object({
+  ...submission,
+  decision: z.literal("rejected"),
+  error: FactError,
+  caller: FactCaller,
+});
+export type RejectionFact = z.infer<typeof RejectionFact>;
+
+export const DecisionFact = z.discriminatedUnion("decision", [AcceptanceFact, RejectionFact]);
+export type DecisionFact = z.infer<typeof DecisionFact>;
+
+/** Replaces the decision for a submission that cannot be parsed or exceeds its command's limits. */
+export const QuarantineFact = z.object({
+  ...stamp,
+  decision: z.literal("quarantined"),
+  sourceSeq: count,
+  submissionDigest: z.string(),
+  error: FactError,
+  caller: FactCaller.optional(),
+});
+export type QuarantineFact = z.infer<typeof QuarantineFact>;
+
+/** Reserves a goal id for one submission. */
+export const BindFact = z.object(submission);
+export type BindFact = z.infer<typeof BindFact>;
+
+export const ResultFact = GoalOutcome.extend({
+  ...stamp,
+  goalId: z.string(),
+  fingerprint: z.string(),
+  outcomeDigest: z.string(),
+});
+export type ResultFact = z.infer<typeof ResultFact>;
+
+/** Ends a journal command that is not an action. */
+export const EffectFact = z.object({
+  ...submission,
+  caller: FactCaller,
+  outcome: z.enum(["ran", "cancelled"]),
+  cancelled: z.object({ opId: z.string(), target: z.string() }).optional(),
+  error: GoalError.optional(),
+});
+export type EffectFact = z.infer<typeof EffectFact>;
+
+/** A goal without this row is `accepted`. A result fact overrides it. */
+export const GoalStatusRow = z.object({
+  ...stamp,
+  state: z.enum(GOAL_STATES),
+  /** How many times an instance has started the goal. */
+  attempt: count,
+  executor: z.object({ instanceId: z.string(), epoch: count }).optional(),
+  /** The token of the checkpoint that the goal is waiting at. */
+  checkpoint: z.string().optional(),
+  /** What a waiting goal is waiting for. */
+  prompt: z.string().optional(),
+  cancel: CancelMode.optional(),
+});
+export type GoalStatusRow = z.infer<typeof GoalStatusRow>;
+
+export const factCaller = (submitter: Submitter) => ({ id: dotForm(submitter), lifecycleUid: submitter.uid });
+
+const MAX_DETAIL_BYTES = 256;
+
+/** Truncates the message, so that a rejection always fits in the stream. */
+export function factError({ code, message }: CotalError): z.infer<typeof FactError> {
+  const { read } = new TextEncoder().encodeInto(message, new Uint8Array(MAX_DETAIL_BYTES));
+  return { code, detail: message.slice(0, read).toWellFormed() };
+}
+
+export function rejectionFact(
+  ref: SubmissionRef,
+  { fingerprint, sourceSeq }: Pick<BindFact, "fingerprint" | "sourceSeq">,
+  cause: CotalError,
+  ts: number,
+): RejectionFact {
+  const error = factError(cause);
+  return { v: 1, id: ref.id, decision: "rejected", fingerprint, error, caller: factCaller(ref), sourceSeq, ts };
+}
+
+export function resultFact(goalId: string, fingerprint: string, outcome: GoalOutcome, ts: number): ResultFact {
+  return { v: 1, goalId, fingerprint, ...outcome, outcomeDigest: canonicalDigest(outcome), ts };
+}
+
+/** What a caller is shown: the decision, and how the work ended if it has. */
+export function goalStatusOf(endpoint: string, decision: DecisionFact, end?: ResultFact | EffectFact): GoalStatus {
+  const { id, fingerprint, ts: decidedAt } = decision;
+  if (decision.decision === "rejected") {
+    const { code, detail: message = code } = decision.error;
+    return { endpoint, id, fingerprint, decidedAt, state: "rejected", error: { code, message } };
+  }
+  const { goalId, op } = decision.request;
+  const status = { endpoint, id, fingerprint, decidedAt, goalId, command: op.command, state: "accepted" } as const;
+  if (end === undefined) return status;
+  const { error, ts: finishedAt } = end;
+  if ("state" in end) return { ...status, state: end.state, data: end.data, error, finishedAt };
+  const ran = error === undefined ? "succeeded" : "failed";
+  return { ...status, state: end.outcome === "ran" ? ran : "cancelled", error, finishedAt };
+}

@@ -1,0 +1,208 @@
+/**
+ * One attempt at accepted work: claim it, run the handler, commit the outcome and acknowledge (§13.6).
+ *
+ * Invariants
+ * 1. The delivery is acknowledged only after the provisioner reports a stored result.
+ * 2. An attempt that was released or replaced commits nothing.
+ * 3. Checks run one at a time and report the latest state, so an older report never overwrites a newer one.
+ */
+import { AckBody, nakBody } from "../../protocol/base/broker-subjects.ts";
+import { isBounded } from "../../protocol/base/canonical.ts";
+import { CotalError, ErrorCode, badRequest, isErrorCode } from "../../protocol/base/errors.ts";
+import { type BodyTarget, ENVELOPE_VERSION } from "../../protocol/endpoint/envelope.ts";
+import { planeSubject } from "../../protocol/endpoint/planes.ts";
+import { type Caller, callerOf } from "../../protocol/endpoint/rails.ts";
+import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../../protocol/journal/executor.ts";
+import type { AcceptanceFact } from "../../protocol/journal/facts.ts";
+import { type GoalOutcome, MAX_PROGRESS_BYTES } from "../../protocol/journal/goal.ts";
+import { type Executor, progressTopic } from "../../protocol/journal/subjects.ts";
+import { checkResult, readArgs } from "../answer.ts";
+import type { ServedCommand } from "../command-table.ts";
+import type { ActionContext, Guard, WaitReason } from "../handlers.ts";
+import { type CheckpointClient, awaitCheckpoint } from "./checkpoint.ts";
+import type { Link } from "./link.ts";
+import { ENVELOPE_DEPTH, failed, succeeded } from "./outcome.ts";
+
+export type AttemptDeps = Executor & {
+  readonly space: string;
+  readonly link: Link;
+  readonly checkpoints: CheckpointClient;
+  readonly checkTarget?: ((target: BodyTarget, caller: Caller) => Promise<void>) | undefined;
+  readonly guard?: Guard | undefined;
+  readonly isStopping: () => boolean;
+  /** Called when an attempt starts or stops waiting, and when it ends. */
+  readonly onChange: (attempt: Attempt) => void;
+};
+
+export type Delivery = {
+  readonly work: Work;
+  readonly fact: AcceptanceFact;
+  readonly command: ServedCommand;
+  readonly ackSubject: string;
+  readonly deliveryCount: number;
+};
+
+/** A handler that does not await `progress` loses the events beyond this many unconfirmed ones. */
+const MAX_PENDING_EVENTS = 1024;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+/** Timers can fire slightly early. */
+const TIMER_MARGIN_MS = 5;
+
+export class Attempt {
+  readonly delivery: Delivery;
+  /** Resolves when the handler has returned and its outcome is committed or discarded. Never rejects. */
+  readonly settled: Promise<void>;
+  readonly #deps: AttemptDeps;
+  readonly #abort = new AbortController();
+  readonly #waits = new Set<WaitReason>();
+  readonly #events = new Set<Promise<void>>();
+  #phase: "starting" | "running" | "committing" | "ended" = "starting";
+  #lastRequest: Promise<unknown>;
+  #queuedCheck: Promise<void> | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(deps: AttemptDeps, delivery: Delivery) {
+    this.#deps = deps;
+    this.delivery = delivery;
+    const started = deps.link.ask({ op: "start", work: delivery.work });
+    this.#lastRequest = started;
+    this.settled = started.then((instruction) => this.#run(instruction));
+  }
+
+  get state(): "running" | "waiting" | "ended" {
+    if (this.#phase === "ended") return "ended";
+    return this.#phase === "running" && this.#waits.size > 0 ? "waiting" : "running";
+  }
+
+  /** Reports the state to the provisioner and follows its answer. */
+  check(): Promise<void> {
+    this.#queuedCheck ??= this.#lastRequest.then(async () => {
+      this.#queuedCheck = undefined;
+      if (this.#phase !== "running") return;
+      const waits = [...this.#waits];
+      const { checkpoint, prompt: text } = waits.find((wait) => wait.checkpoint !== undefined) ?? waits[0] ?? {};
+      const prompt = text?.slice(0, MAX_PROMPT_LENGTH).toWellFormed();
+      const state = this.#waits.size > 0 ? "waiting" : "running";
+      this.#follow(await this.#deps.link.ask({ op: "check", work: this.delivery.work, state, checkpoint, prompt }));
+    });
+    return (this.#lastRequest = this.#queuedCheck);
+  }
+
+  /** Stops the handler and offers the work to other instances once `stopped` resolves. */
+  async release(stopped: Promise<unknown>): Promise<void> {
+    this.#end({ code: ErrorCode.Unavailable, message: "this instance is stopping; the goal will be started again" });
+    await stopped;
+    this.#deps.link.ack(this.delivery.ackSubject, nakBody(0));
+  }
+
+  async #run(instruction: Instruction): Promise<void> {
+    this.#follow(instruction);
+    if (!this.#enter("running")) return;
+    const outcome = await this.#invoke(instruction.attempt ?? this.delivery.deliveryCount);
+    // During shutdown, an error is probably caused by the shutdown.
+    if ((outcome.state !== "succeeded" && this.#deps.isStopping()) || !this.#enter("committing")) return;
+    if (this.#events.size > 0) await Promise.all(this.#events);
+    this.#follow(await this.#deps.link.ask({ op: "finish", work: this.delivery.work, outcome }));
+  }
+
+  #enter(phase: "running" | "committing"): boolean {
+    if (this.#phase === "ended") return false;
+    this.#phase = phase;
+    return true;
+  }
+
+  #follow({ next, error, checkInMs }: Instruction): void {
+    if (this.#phase === "ended") return;
+    if (next === "drop")
+      return this.#end({ code: ErrorCode.Unavailable, message: "another process took over the goal" });
+    if (next === "done") {
+      this.#deps.link.ack(this.delivery.ackSubject, AckBody.Ack);
+      return this.#end(error ?? { code: ErrorCode.Cancelled, message: "the goal has finished" });
+    }
+    if (next === "cancel") this.#abort.abort(new CotalError(ErrorCode.Cancelled, "the goal was cancelled"));
+    if (checkInMs === undefined) return;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => void this.check(), Math.min(checkInMs + TIMER_MARGIN_MS, MAX_TIMER_MS));
+  }
+
+  #end({ code, message }: { readonly code: string; readonly message: string }): void {
+    const wasRunning = this.#phase === "running";
+    this.#phase = "ended";
+    clearTimeout(this.#timer);
+    if (wasRunning) this.#abort.abort(new CotalError(isErrorCode(code) ? code : ErrorCode.Internal, message));
+    this.#deps.onChange(this);
+  }
+
+  async #invoke(attempt: number): Promise<GoalOutcome> {
+    const { fact, command } = this.delivery;
+    const { name, input, output } = command.compiled.declaration;
+    const context = this.#context(attempt);
+    try {
+      if (fact.target !== undefined) await this.#deps.checkTarget?.(fact.target, context.caller);
+      const args = readArgs(input, fact.request.args);
+      await this.#deps.guard?.(name, args, context);
+      const data = await command.handle(args as never, context);
+      checkResult(output, data);
+      return succeeded(data);
+    } catch (thrown) {
+      return failed(thrown, context.signal);
+    }
+  }
+
+  #context(attempt: number): ActionContext {
+    const { work, fact } = this.delivery;
+    const context: ActionContext = {
+      caller: callerOf(work),
+      from: fact.caller.id,
+      requestId: fact.id,
+      goalId: fact.request.goalId ?? fact.id,
+      seq: fact.sourceSeq,
+      acceptedAt: fact.ts,
+      attempt,
+      target: fact.target,
+      traceparent: fact.request.correlation?.traceparent,
+      signal: this.#abort.signal,
+      progress: (data) => this.#progress(data),
+      waitFor: (promise, options) => this.#waitFor(promise, { ...options }),
+      checkpoint: (name, options) => awaitCheckpoint(this.#deps.checkpoints, context, name, options),
+    };
+    return context;
+  }
+
+  #progress(data: unknown = null): Promise<void> {
+    const { space, endpoint, instanceId, epoch, link } = this.#deps;
+    const { goalId, correlation } = this.delivery.fact.request;
+    if (goalId === undefined || this.#phase !== "running" || this.#events.size >= MAX_PENDING_EVENTS) {
+      return Promise.resolve();
+    }
+    const topic = progressTopic({ ...this.delivery.work, endpoint, goalId });
+    const trace = correlation && { traceparent: correlation.traceparent, tracestate: correlation.tracestate };
+    const bytes = Buffer.from(JSON.stringify({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data, correlation: trace }));
+    if (bytes.length > MAX_PROGRESS_BYTES || !isBounded(JSON.parse(bytes.toString()), ENVELOPE_DEPTH)) {
+      throw badRequest(
+        `a progress event exceeds ${MAX_PROGRESS_BYTES} bytes or is nested too deeply`,
+        "send less data",
+      );
+    }
+    const subject = planeSubject(space, { plane: "epe", endpoint, instanceId, epoch, topic });
+    const stored = link.append(subject, bytes).finally(() => this.#events.delete(stored));
+    this.#events.add(stored);
+    return stored;
+  }
+
+  async #waitFor<T>(promise: Promise<T>, wait: WaitReason): Promise<T> {
+    const report = (): Promise<void> => {
+      if (this.#phase === "running") this.#deps.onChange(this);
+      return this.check();
+    };
+    this.#waits.add(wait);
+    void report();
+    const value = await promise.finally(() => {
+      this.#waits.delete(wait);
+      return report();
+    });
+    // Much may have changed during a long wait, such as the caller's permissions.
+    if (this.#phase === "ended") this.#abort.signal.throwIfAborted();
+    return value;
+  }
+}

@@ -1,0 +1,55 @@
+/** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the same checkpoint, and any answer, by name. */
+import { z } from "zod";
+import type { Checkpoint, CheckpointTerms } from "../../protocol/api/checkpoint-shapes.ts";
+import { CotalError, ErrorCode, badRequest } from "../../protocol/base/errors.ts";
+import { derivedId } from "../../protocol/records/checkpoint-rows.ts";
+import type { ActionContext, CheckpointOptions } from "../handlers.ts";
+
+/** The part of the endpoint's checkpoint client that actions use. */
+export type CheckpointClient = {
+  readonly create: (request: CheckpointTerms & { token: string; deadline: number }) => Promise<Checkpoint>;
+  readonly wait: (token: string, signal?: AbortSignal) => Promise<Checkpoint>;
+  readonly cancel: (token: string) => Promise<Checkpoint>;
+};
+
+export async function awaitCheckpoint<T>(
+  client: CheckpointClient,
+  goal: ActionContext,
+  name: string,
+  options: CheckpointOptions<T>,
+): Promise<T> {
+  const { timeoutMs, prompt = name, schema } = options;
+  if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1) throw badRequest("timeoutMs must be a positive integer");
+  const token = derivedId([goal.from, goal.caller.uid, goal.goalId, goal.seq, name]);
+  let checkpoint = await client.create({ token, deadline: Date.now() + timeoutMs, ...termsOf(goal, prompt, options) });
+  try {
+    goal.signal.throwIfAborted();
+    if (checkpoint.state === "waiting") {
+      checkpoint = await goal.waitFor(client.wait(token, goal.signal), { checkpoint: token, prompt });
+    }
+  } catch (thrown) {
+    // A goal that only moves to another process keeps its checkpoint. One that is not cancelled here expires later.
+    const reason: unknown = goal.signal.reason;
+    const hasEnded = reason instanceof CotalError && reason.code !== ErrorCode.Unavailable;
+    if (hasEnded) await client.cancel(token).catch(() => undefined);
+    throw reason ?? thrown;
+  }
+  const { state, answer } = checkpoint;
+  if (state === "resumed") return schema === undefined ? (answer?.value as T) : schema.parse(answer?.value);
+  if (state === "expired") throw new CotalError(ErrorCode.Expired, `nobody answered the checkpoint ${name} in time`);
+  if (state === "cancelled") throw new CotalError(ErrorCode.Cancelled, `the checkpoint ${name} was cancelled`);
+  const note = answer?.note === undefined ? "" : `: ${answer.note}`;
+  throw new CotalError(ErrorCode.PermissionDenied, `${answer?.by} denied the checkpoint ${name}${note}`);
+}
+
+function termsOf(
+  { caller, from, goalId }: ActionContext,
+  prompt: string,
+  { schema, approval }: CheckpointOptions<unknown>,
+): CheckpointTerms {
+  const answer = schema && { schema: z.toJSONSchema(schema, { io: "input" }) as CheckpointTerms["schema"] };
+  // The caller is not the holder of an approval, because it could then approve its own request.
+  return approval === true
+    ? { ...answer, approval: { prompt, owner: caller.principal.owner, source: `goal ${goalId}` } }
+    : { ...answer, holder: { id: from, lifecycleUid: caller.uid } };
+}

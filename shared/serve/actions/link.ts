@@ -1,0 +1,64 @@
+/** An executor's requests to the provisioner. They move to a new connection when the instance renews its credential. */
+import { type NatsConnection, nuid } from "@nats-io/transport-node";
+import { backoffDelay } from "../../async/backoff.ts";
+import { pause } from "../../async/wait.ts";
+import { createRequester, request } from "../../broker/connection/requests.ts";
+import { fromNats } from "../../broker/errors.ts";
+import { shortAckSubject } from "../../protocol/base/ack-subject.ts";
+import { CotalError, ErrorCode } from "../../protocol/base/errors.ts";
+import { parseJson } from "../../protocol/base/json.ts";
+import { type ExecutorRequest, Instruction } from "../../protocol/journal/executor.ts";
+import { type Executor, executorSubjects } from "../../protocol/journal/subjects.ts";
+
+export type Link = {
+  readonly use: (nc: NatsConnection) => void;
+  /** Retries until the provisioner answers. Returns `drop` once the link is closed. Never rejects. */
+  readonly ask: (message: ExecutorRequest) => Promise<Instruction>;
+  /** Sends an acknowledgement. If it is lost, the broker redelivers. */
+  readonly ack: (subject: string, body: string) => void;
+  /** Publishes to a stream once, and waits until it is stored or has failed. */
+  readonly append: (subject: string, bytes: Uint8Array) => Promise<void>;
+  readonly close: () => void;
+};
+
+const TIMEOUT = { timeoutMs: 5000 };
+const BACKOFF = { baseMs: 50, capMs: 2000, jitter: 0.5 };
+/** Short outages, such as a restart of the provisioner, are not reported. */
+const REPORT_AT_RETRY = 6;
+
+export function createLink(space: string, executor: Executor, onFault: (error: CotalError) => void): Link {
+  const subjects = executorSubjects(space, executor);
+  let current: { nc: NatsConnection; send: ReturnType<typeof createRequester> } | undefined;
+  return {
+    use: (nc) => {
+      current = { nc, send: createRequester(nc, `${subjects.reply}.${nuid.next()}`) };
+    },
+    ask: async (message) => {
+      const bytes = Buffer.from(JSON.stringify(message));
+      for (let retries = 0; current !== undefined; retries += 1) {
+        try {
+          const answer = Instruction.parse(parseJson((await current.send(subjects.request, bytes, TIMEOUT)).data));
+          if (answer.next !== "retry") return answer;
+          throw new CotalError(ErrorCode.Unavailable, `cannot record a goal's state: ${answer.error?.message}`);
+        } catch (thrown) {
+          if (retries === REPORT_AT_RETRY) onFault(fromNats(thrown, "record a goal's state"));
+          await pause(backoffDelay(BACKOFF, retries), undefined);
+        }
+      }
+      return { next: "drop" };
+    },
+    ack: (subject, body) => {
+      if (current !== undefined && !current.nc.isClosed() && !current.nc.isDraining())
+        current.nc.publish(shortAckSubject(subject), body);
+    },
+    append: async (subject, bytes) => {
+      if (current === undefined) return;
+      await request(current.nc, subject, bytes, TIMEOUT).catch((thrown: unknown) =>
+        onFault(fromNats(thrown, "publish progress")),
+      );
+    },
+    close: () => {
+      current = undefined;
+    },
+  };
+}

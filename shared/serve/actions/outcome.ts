@@ -1,0 +1,33 @@
+/** Converts what an action's handler returned or threw into an outcome that can always be stored. */
+import { nonJsonPath } from "../../protocol/base/canonical.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../protocol/base/errors.ts";
+import { type GoalOutcome, MAX_GOAL_BYTES, UncertainOutcome, goalErrorOf } from "../../protocol/journal/goal.ts";
+
+/** The levels of nesting that a reply adds around an outcome. */
+export const ENVELOPE_DEPTH = 8;
+
+export const succeeded = (data: unknown): GoalOutcome => storable({ state: "succeeded", data });
+
+/** Any error after a cancellation counts as stopping for it, because libraries report an abort in many ways. */
+export function failed(thrown: unknown, signal: AbortSignal): GoalOutcome {
+  const isAbortError = signal.aborted && thrown instanceof Error && thrown.name === "AbortError";
+  const error = goalErrorOf(toCotalError(isAbortError ? signal.reason : thrown));
+  if (thrown instanceof UncertainOutcome) return storable({ state: "uncertain", error });
+  if (signal.aborted) return storable({ state: "cancelled", error: { ...error, code: ErrorCode.Cancelled } });
+  return storable({ state: error.code === ErrorCode.Expired ? "expired" : "failed", error });
+}
+
+function storable(outcome: GoalOutcome): GoalOutcome {
+  try {
+    const text = JSON.stringify(outcome);
+    if (Buffer.byteLength(text) > MAX_GOAL_BYTES) {
+      throw new CotalError(ErrorCode.ResourceExhausted, `it exceeds the limit of ${MAX_GOAL_BYTES} bytes`);
+    }
+    const copy = JSON.parse(text) as GoalOutcome;
+    if (nonJsonPath(copy, "", ENVELOPE_DEPTH) === undefined) return copy;
+    throw new CotalError(ErrorCode.Internal, "it is nested too deeply or has a lone surrogate");
+  } catch (thrown) {
+    const { code, message } = goalErrorOf(toCotalError(thrown));
+    return { state: "failed", error: { code, message: `the action ran, but its result cannot be stored: ${message}` } };
+  }
+}
