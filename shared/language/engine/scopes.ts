@@ -42,7 +42,13 @@ export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
   return frozen({ winner: Array.isArray(branches) ? Number(key) : key, value });
 }
 
-const defaultKey = new Fn(([item]) => (isRecord(item) ? item["id"] : item));
+/** Uses an item or its `id`. Text that is not a valid key, such as a path, is shortened and made unique by a hash. */
+const defaultKey = new Fn(([item], { meter }) => {
+  const id = isRecord(item) ? item["id"] : item;
+  if (typeof id !== "string" || isBranchKey(id)) return id;
+  meter.allocateString(id.length);
+  return `${id.slice(0, 48).replace(/[^\w.]/g, "-")}~${digest(id).slice(-12)}`;
+});
 
 export async function runFanOut(args: Arguments, branch: Branch): Promise<Value> {
   const items = [...asArray(args.local["items"])];

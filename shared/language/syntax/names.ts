@@ -112,6 +112,9 @@ export class NameChecker {
         return targetsOf(node.left).forEach((target) => this.#checkWrite(target, scope));
       case "UpdateExpression":
         return this.#checkWrite(node.argument, scope);
+      case "UnaryExpression":
+        // The parser replaces a misplaced `await`, which it has already reported, with `~`.
+        return node.operator === "~" ? this.#markAwaited(node.argument) : undefined;
       case "AwaitExpression":
         return this.#markAwaited(node.argument);
       case "ArrowFunctionExpression":

@@ -18,7 +18,7 @@ const OPTIONS: Options = {
 /** Mistakes that stop Acorn, each with a substitute that lets parsing continue to the other mistakes. */
 const RECOVERABLE: readonly (readonly [pattern: RegExp, code: Code, substitute: string])[] = [
   [/^with\b/, "L1013", "if"],
-  [/^await\b/, "L1023", "+"],
+  [/^await\b/, "L1023", "~"],
   [/^delete\b/, "L1021", "+"],
   [/^new\.target\b/, "L1020", "null"],
   [/^super\b/, "L1019", "null"],
