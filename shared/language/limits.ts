@@ -9,6 +9,8 @@ export const LIMITS = {
   branchKeyLength: 128,
   /** UTF-16 code units. */
   stringLength: 4 * 1024 * 1024,
+  /** V8 hashes much longer strings by their length only, which would make field lookups slow. */
+  fieldNameLength: 8192,
   arrayLength: 1_000_000,
   /** The estimated size of all values that a run creates, including those that it no longer uses. */
   memoryBytes: 128 * 1024 * 1024,

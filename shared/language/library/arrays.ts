@@ -56,7 +56,7 @@ function finding(order: "forward" | "backward", select: (match: Match | undefine
 function searching(name: "includes" | "indexOf" | "lastIndexOf"): Method<Value[]> {
   return (self, args, context) => {
     const [wanted, from] = args;
-    context.meter.read(self.length * (1 + (typeof wanted === "string" ? wanted.length / 8 : 0)));
+    context.meter.read(self.length * (4 + (typeof wanted === "string" ? wanted.length / 8 : 0)));
     return args.length > 1 ? self[name](wanted, toNumber(from, context)) : self[name](wanted);
   };
 }
@@ -85,7 +85,7 @@ function flatten(source: Value[], levels: number, context: Context): Value[] {
   const result = created<Value[]>([], context);
   const add = (items: Value[], depth: number): void => {
     if (depth > LIMITS.valueDepth) throw tooDeep("the array");
-    context.meter.read(items.length * SIZE.element);
+    context.meter.spend(1);
     for (const item of items) {
       if (Array.isArray(item) && depth <= levels) add(item, depth + 1);
       else appendAll(result, [item], context);

@@ -1,4 +1,5 @@
 /** The library functions that depend only on their arguments. */
+import { digestOf } from "../../protocol/base/canonical.ts";
 import { parseJson } from "../../protocol/base/json.ts";
 import { LIMITS } from "../limits.ts";
 import { canonical, mapFields, serialize, tooDeep } from "../runtime/data.ts";
@@ -112,7 +113,9 @@ function unique([list]: Value[], context: Context): Value {
   context.meter.spend(asArray(list).length);
   for (const item of asArray(list)) {
     const { rank, key } = sortKey(item, context);
-    if (!firsts.has(`${rank}${key}`)) firsts.set(`${rank}${key}`, item);
+    const text = `${rank}${key}`;
+    const id = text.length > LIMITS.fieldNameLength ? digestOf(text) : text;
+    if (!firsts.has(id)) firsts.set(id, item);
   }
   return created([...firsts.values()], context);
 }

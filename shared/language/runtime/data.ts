@@ -35,6 +35,7 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context): 
     path.pop();
     return copy;
   };
+  context.meter.spend(1);
   context.meter.allocate(SIZE.object);
   const copy = Array.isArray(value) ? value.map(copyMember) : mapFields(value, copyMember);
   if (isOwned(value, context)) Object.freeze(value);
@@ -57,6 +58,7 @@ export function measure(value: Value, context: Context, depth = 0): number {
   if (isPrimitive(value)) return typeof value === "string" ? value.length + 2 : 1;
   if (value instanceof Fn) throw fault("L3042");
   if (depth > LIMITS.valueDepth) throw tooDeep("the value");
+  context.meter.read(SIZE.object * 2);
   let length = 1;
   if (Array.isArray(value)) for (const item of value) length += measure(item, context, depth + 1) + 1;
   else for (const key of Object.keys(value)) length += key.length + measure(value[key], context, depth + 1) + 4;

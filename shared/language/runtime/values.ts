@@ -8,8 +8,9 @@
  */
 import { CODES, type Code } from "../codes.ts";
 import { type Position, truncate } from "../diagnostics.ts";
+import { LIMITS } from "../limits.ts";
 import type { Eventual } from "./eventual.ts";
-import { type Meter, SIZE } from "./meter.ts";
+import { Halt, type Meter, SIZE } from "./meter.ts";
 
 export type Primitive = undefined | null | boolean | number | string;
 export type Value = Primitive | Value[] | ValueRecord | Fn;
@@ -137,6 +138,8 @@ export function defineField<T>(record: Record<string, T>, key: string, value: T)
 }
 
 export function setField(record: ValueRecord, key: string, value: Value, context: Context): void {
+  if (key.length > LIMITS.fieldNameLength)
+    throw new Halt("L4102", `a field name exceeds ${LIMITS.fieldNameLength} characters`);
   if (key === "then" && value instanceof Fn) throw fault("L4021");
   if (Object.hasOwn(record, key)) context.meter.read(SIZE.field);
   else context.meter.allocate(SIZE.field);

@@ -135,7 +135,7 @@ test.each<[string, (execution: Execution) => Promise<EffectOutcome>]>([
 
 /** Returns a host whose run of `NESTED` was unloaded while it waited. */
 async function unloaded(): Promise<TestHost> {
-  const host = new TestHost();
+  const host = new TestHost({ inner: { after: "1h" } });
   const immediate = { status: "ok", result: { agent: "coder", persona: "coder", channel: "meeting" } } as const;
   host.intercept = ({ kind }) => (kind === "spawn" || kind === "conclave" ? Promise.resolve(immediate) : undefined);
   const execution = host.start(NESTED);
@@ -170,7 +170,6 @@ test("F2.11 a changed step is named on every resume, and nothing is performed or
 
 test("cancelling an unloaded run stops its open effects, performs nothing and runs no finally", async () => {
   const host = await unloaded();
-  host.time = -1;
   const execution = host.start(NESTED);
   execution.cancel();
   expect(await execution.result).toEqual({ state: "cancelled" });

@@ -1,0 +1,212 @@
+/** Declares the built-ins of the workflow language for editors. See "Editor support" in the language reference. */
+
+declare namespace Cotal {
+  /** A number and a unit, such as "30s". The units are ms, s, m, h and d. */
+  type Duration = string;
+  /** JSON whose shape is known only at run time. A stricter type would force casts into every workflow. */
+  type Data = ReturnType<typeof JSON.parse>;
+  type Agent = { readonly agent: string; readonly persona: string; readonly worktree?: string; readonly role?: string };
+  type Channel = { readonly channel: string };
+  type Event<Result> = { readonly event: string; readonly result?: Result };
+  type Message = { readonly from: string; readonly text: string; readonly channel?: string; readonly at: number };
+  type FieldTypes = {
+    string: string;
+    number: number;
+    boolean: boolean;
+    array: Data[];
+    record: Record<string, Data>;
+    null: null;
+  };
+  type Schema = Record<string, keyof FieldTypes>;
+  type Answer<S extends Schema> = { readonly [Field in keyof S]: FieldTypes[S[Field]] };
+  type Callback<T, R = unknown> = (item: T, index: number) => R;
+  type Branches = Record<string, () => unknown> | readonly (() => unknown)[];
+  type Results<B> = { readonly [Key in keyof B]: B[Key] extends () => infer R ? Awaited<R> : never };
+
+  type Named = {
+    /** A kebab-case literal that identifies the step in the journal. */
+    name: string;
+  };
+
+  type SpawnOptions = Partial<Named> & {
+    /** Gives the agent a Git worktree of this name. */
+    worktree?: string;
+    join?: readonly (string | Channel)[];
+    role?: string;
+    permits?: { turns?: number; wallClock?: Duration };
+    supervise?: Data;
+    events?: Data;
+    /** Whether a fork of the run starts a new agent (the default) or uses this one. */
+    onFork?: "respawn" | "adopt";
+  };
+
+  type TurnResult = {
+    readonly status: "done" | "blocked" | "handoff";
+    /** The agent that should continue, after a handoff. */
+    readonly to?: Agent;
+    /** The agent's final text. */
+    readonly note?: string;
+    readonly at: number;
+  };
+
+  type Decision<Value> = {
+    readonly status: "resolved" | "expired";
+    readonly value?: Value;
+    readonly by?: string;
+    readonly artifact?: string;
+    readonly at: number;
+  };
+}
+
+declare const cotal: {
+  /** The value given when the run started, or null. */
+  readonly input: Cotal.Data;
+  /** Sets the run's result. */
+  output(value: unknown): void;
+  /** Calls a command of an endpoint and returns its reply. */
+  call(
+    endpoint: string,
+    command: string,
+    args: unknown,
+    options: Cotal.Named & { retry?: { attempts: number; backoff?: Cotal.Duration }; deadline?: Cotal.Duration },
+  ): Promise<Cotal.Data>;
+  /** Posts to a channel once. */
+  post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
+};
+
+/** Starts an agent. */
+declare function spawn(
+  persona: string | { persona: string; model?: string; variant?: string },
+  options?: Cotal.SpawnOptions,
+): Promise<Cotal.Agent>;
+/** Lets an agent work until it is done, is blocked or hands off. */
+declare function turn(
+  agent: Cotal.Agent,
+  options: Cotal.Named & { prompt?: string; deadline?: Cotal.Duration },
+): Promise<Cotal.TurnResult>;
+/** Asks an agent for a record that matches a schema. */
+declare function ask<const S extends Cotal.Schema>(
+  agent: Cotal.Agent,
+  options: Cotal.Named & { schema: S; prompt?: string; deadline?: Cotal.Duration; attempts?: number },
+): Promise<Cotal.Answer<S>>;
+/** Waits for a person's decision. */
+declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean" }>(
+  name: string,
+  prompt: string,
+  options?: { schema?: S; timeout?: Cotal.Duration; onExpiry?: "fail" | "proceed" | "escalate"; to?: string },
+): Promise<Cotal.Decision<Cotal.Answer<S>>>;
+declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
+/** Waits for an event. Returns null after the timeout. */
+declare function wait<R>(
+  event: Cotal.Event<R>,
+  options?: Partial<Cotal.Named> & { timeout?: Cotal.Duration },
+): Promise<R | null>;
+/** Runs a probe at intervals until `terminal` accepts its result, which by default must be truthy. */
+declare function waitUntil<R>(
+  probe: () => R,
+  options: Cotal.Named & {
+    every: Cotal.Duration;
+    deadline: Cotal.Duration;
+    terminal?: (result: Awaited<R>) => boolean;
+  },
+): Promise<Awaited<R>>;
+/** Shows a short fact to agents at the start of their next turn. */
+declare function notify(
+  agents: readonly Cotal.Agent[],
+  fact: { decision: string; outcome: string; detail?: Record<string, string | number | boolean | null> },
+  options?: Partial<Cotal.Named>,
+): Promise<null>;
+/** Enables `down(agent)`. */
+declare function monitor(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
+
+/** Runs all branches. The first failure cancels the others. */
+declare function parallel<const B extends Cotal.Branches>(
+  branches: B,
+  options?: Partial<Cotal.Named>,
+): Promise<Cotal.Results<B>>;
+/** Returns the branch that ends first, and cancels the others. */
+declare function race<const B extends Cotal.Branches>(
+  branches: B,
+  options?: Partial<Cotal.Named>,
+): Promise<{ [Key in keyof B]: { readonly winner: Key; readonly value: Cotal.Results<B>[Key] } }[keyof B]>;
+/** Runs one branch per item, and returns the results in the items' order. */
+declare function fanOut<T, R>(
+  items: readonly T[],
+  body: Cotal.Callback<T, R>,
+  options: Cotal.Named & { key?: Cotal.Callback<T, string | number>; concurrency?: number },
+): Promise<readonly Awaited<R>[]>;
+/** Joins agents to a channel while the body runs. */
+declare function conclave<R>(
+  members: readonly Cotal.Agent[],
+  body: (channel: Cotal.Channel) => R,
+  options: Cotal.Named & { channel?: string | Cotal.Channel },
+): Promise<Awaited<R>>;
+
+declare function replied(agent: Cotal.Agent): Cotal.Event<Cotal.Message>;
+/** `matches` is text that the message must contain. */
+declare function message(
+  channel: string | Cotal.Channel,
+  options?: { from?: string | Cotal.Agent; matches?: string },
+): Cotal.Event<Cotal.Message>;
+declare function idle(
+  channel: string | Cotal.Channel,
+  duration: Cotal.Duration,
+): Cotal.Event<{ readonly channel: string; readonly at: number }>;
+declare function down(agent: Cotal.Agent): Cotal.Event<{ readonly agent: string; readonly at: number }>;
+declare function channel(name: string): Cotal.Channel;
+declare function run(): { readonly id: string; readonly startedAt: number };
+
+declare function keys(record: object): string[];
+declare function values<T>(record: Readonly<Record<string, T>>): T[];
+declare function entries<T>(record: Readonly<Record<string, T>>): [string, T][];
+declare function has(record: object, key: string): boolean;
+declare function merge(...records: object[]): Record<string, Cotal.Data>;
+
+declare function len(value: string | object): number;
+declare function map<T, R>(list: readonly T[], callback: Cotal.Callback<T, R>): Awaited<R>[];
+declare function filter<T>(list: readonly T[], test: Cotal.Callback<T>): T[];
+declare function find<T>(list: readonly T[], test: Cotal.Callback<T>): T | null;
+declare function some<T>(list: readonly T[], test: Cotal.Callback<T>): boolean;
+declare function every<T>(list: readonly T[], test: Cotal.Callback<T>): boolean;
+/** Returns a sorted copy. `key` returns the value to sort by; it is not a comparator. */
+declare function sort<T>(list: readonly T[], key?: (item: T) => unknown): T[];
+declare function slice<T>(list: readonly T[], start?: number, end?: number): T[];
+declare function slice(text: string, start?: number, end?: number): string;
+declare function concat<T>(...lists: (readonly T[])[]): T[];
+declare function join(list: readonly unknown[], separator?: string): string;
+declare function reverse<T>(list: readonly T[]): T[];
+declare function unique<T>(list: readonly T[]): T[];
+/** `range(3)` is `[0, 1, 2]`, and `range(1, 3)` is `[1, 2]`. */
+declare function range(startOrCount: number, end?: number): number[];
+declare function sum(numbers: readonly number[]): number;
+
+declare function split(text: string, separator: string): string[];
+declare function trim(text: string): string;
+declare function lower(text: string): string;
+declare function upper(text: string): string;
+declare function startsWith(text: string, prefix: string): boolean;
+declare function endsWith(text: string, suffix: string): boolean;
+declare function contains(textOrList: string | readonly unknown[], wanted: unknown): boolean;
+/** Replaces every occurrence. Both arguments are plain text. */
+declare function replace(text: string, search: string, replacement: string): string;
+
+declare function min(...numbers: number[] | [readonly number[]]): number;
+declare function max(...numbers: number[] | [readonly number[]]): number;
+declare function abs(value: number): number;
+declare function floor(value: number): number;
+declare function ceil(value: number): number;
+declare function round(value: number): number;
+declare function parseNumber(text: string): number;
+
+declare const json: { parse(text: string): Cotal.Data; stringify(value: unknown): string };
+declare function assert(condition: unknown, message?: string): asserts condition;
+declare function log(...data: unknown[]): void;
+/** At least 0 and below 1, and the same on every replay. */
+declare function random(): number;
+/** Returns a random element of `range(startOrCount, end)`. */
+declare function randomInt(startOrCount: number, end?: number): number;
+declare function pick<T>(list: readonly T[]): T;
+/** The time at which the last awaited step ended, in milliseconds since 1970. */
+declare function now(): number;
+/** Converts a duration to milliseconds. */
+declare function duration(text: Cotal.Duration): number;
