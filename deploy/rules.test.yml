@@ -325,6 +325,19 @@ tests:
           - exp_labels: { severity: warning, job: provisioner, instance: a, loop: "space:main" }
             exp_annotations: { summary: "Loop space:main on provisioner keeps restarting" }
 
+  # Continuous failures, and one broker restart.
+  - name: CotalTimersFail
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_timer_faults_total{space="main", code="unavailable"}', values: "0+3x30" }
+      - { series: 'cotal_provisioner_timer_faults_total{space="lab", code="unavailable"}', values: "0 4x29" }
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: CotalTimersFail
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: Timers in main cannot be scheduled or expired }
+
   # Just above and below the threshold of 350 MiB (367 million bytes), and a short burst.
   - name: CotalMemory
     interval: 15s

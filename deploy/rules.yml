@@ -103,6 +103,11 @@ groups:
         expr: max by (space) (cotal_serving_storage_ratio) > 0.9
         labels: { severity: warning }
         annotations: { summary: "A Serving service in {{ $labels.space }} is close to its storage quota" }
+      - alert: CotalTimersFail
+        expr: sum by (space) (increase(cotal_provisioner_timer_faults_total[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "Timers in {{ $labels.space }} cannot be scheduled or expired" }
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }

@@ -13,6 +13,7 @@ import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
 import { rollbacks } from "./rollbacks.ts";
+import { overdueTimers } from "./timers.ts";
 
 /** With more skew, the timestamps in a conversation can appear out of order. */
 const MAX_SKEW_MS = 2000;
@@ -25,6 +26,7 @@ const CHECKED = [
   "role queues",
   "stream rollbacks",
   "record writer",
+  "timers",
   "protocol of what serves",
   "disk",
   "clock",
@@ -44,6 +46,7 @@ export async function check(context: SpaceContext) {
   const brokerNow = (): number => context.now() + clockSkewMs;
   const results = await Promise.all([
     recordWriter(context),
+    overdueTimers(context),
     lifecycles(context, brokerNow()),
     groups(context, () => Promise.resolve(brokerNow())),
     queues(context, brokerNow()),

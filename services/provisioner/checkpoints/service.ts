@@ -1,4 +1,4 @@
-/** Starts the timer writer and the reconciler for one space, and returns the handlers of the checkpoint commands. */
+/** Starts the timer writer and the reconciler for one space, and returns the checkpoint and record handlers. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
@@ -42,7 +42,6 @@ export function startStateWriter(
     return result;
   });
   void reconcileUntilStopped(context, hooks);
-  void invalidateOnReconnect(context);
 
   return handlersOf(STATE_CLUSTER, {
     checkpoint: (args, { caller }) => checkpointCommand(context, caller, args),
@@ -62,16 +61,24 @@ async function verdictOf(handling: Promise<TimerResult>, hooks: TimerHooks): Pro
   }
 }
 
+/** A reconnect starts a full pass at once, because deadlines have passed and schedules may be lost. */
 async function reconcileUntilStopped(context: CheckpointContext, hooks: TimerHooks): Promise<void> {
-  const { stopping, waiting } = context;
+  const { store, stopping, waiting } = context;
+  let wake = new AbortController();
+  stopping.addEventListener("abort", () => wake.abort());
+  void onReconnect(store, () => {
+    waiting.invalidate();
+    wake.abort();
+  });
   while (!stopping.aborted) {
+    wake = new AbortController();
     await reconcile(context, waiting, hooks).catch((thrown: unknown) => {
       if (!stopping.aborted) hooks.onFault(thrown);
     });
-    await pause(RECONCILE_MS, stopping);
+    await pause(RECONCILE_MS, wake.signal);
   }
 }
 
-async function invalidateOnReconnect({ store, waiting }: CheckpointContext): Promise<void> {
-  for await (const { type } of store.status()) if (type === "reconnect") waiting.invalidate();
+async function onReconnect(nc: NatsConnection, callback: () => void): Promise<void> {
+  for await (const { type } of nc.status()) if (type === "reconnect") callback();
 }

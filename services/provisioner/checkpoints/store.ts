@@ -117,8 +117,8 @@ export async function extendCheckpoint(
   deadline: number,
 ): Promise<StoredCheckpoint> {
   const stored = await loadCheckpoint(context, ref);
-  assertWaiting(context, stored);
   if (stored.status.deadline === deadline) return stored;
+  assertWaiting(context, stored);
   const status = { ...stored.status, deadline, generation: stored.status.generation + 1 };
   const revision = await writeRow(context, recordKey("cp", ref, "status"), status, stored.revision);
   return revision === undefined ? extendCheckpoint(context, ref, deadline) : { ...stored, status, revision };

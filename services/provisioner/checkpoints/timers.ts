@@ -4,7 +4,8 @@
  * Invariants
  * 1. A schedule's time and generation come from the checkpoint's status, never from a request.
  * 2. A schedule is replaced by compare-and-set, and only by a later generation.
- * 3. A schedule is exempt from the stream's `max_age`, which would otherwise remove it silently.
+ * 3. A schedule is exempt from the stream's `max_age` while the broker runs. A restart can still remove it, which the
+ *    reconciler repairs.
  * 4. A fire counts only if the broker's scheduler sent it, its generation is current and the deadline has passed.
  */
 import type { PulledMessage } from "../../../shared/broker/consumers/drain.ts";

@@ -1,13 +1,16 @@
 /** Checkpoints and approvals through the SDK, with ordinary credentials and a provisioner process. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { leaderLast } from "../../../shared/broker/storage/leader.ts";
 import { createCheckpoints } from "../../../shared/client/checkpoints/checkpoints.ts";
 import { type Session, approvalId, approvalsOf } from "../../../shared/client/index.ts";
 import { type Checkpoints, type Host, handlersOf, hostEndpoint } from "../../../shared/endpoint/index.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { timerSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { CLOCK, ENDPOINT, clockService } from "../../support/clock-endpoint.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, sessionsOf } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { until } from "../../support/until.ts";
 
 const deadline = Date.now() + 3_600_000;
 let space: TestSpace;
@@ -85,6 +88,19 @@ test("a named approver of another owner can deny", async () => {
   expect(await checkpoints.wait("named")).toMatchObject({ state: "denied", answer: { note: "not today" } });
 });
 
+test("an approver with admin can answer for another owner", async () => {
+  const admin = await sessions.minted({ owner: "other", actor: "admin", capabilities: ["admin", "approve"] });
+  const asked = await checkpoints.create({ token: "for-admin", deadline, approval: question() });
+  expect((await approvalsOf(admin).approve(approvalId(asked))).state).toBe("resumed");
+});
+
+test("the timer writer removes a schedule request once it is handled", async () => {
+  const store = await space.store();
+  const subject = timerSubject("main", { ...host, endpoint: ENDPOINT, token: "unknown" }, "schedule");
+  expect((await store.request(subject, "{", { timeout: 20_000 })).json()).toMatchObject({ seq: 1 });
+  await until("the request is gone", async () => (await leaderLast(store, "EPT_REQ_main", subject)) === undefined);
+});
+
 test("large approvals are listed in pages, and cancelled or expired ones cannot be answered", async () => {
   const tokens = ["a", "b", "c", "d", "e"];
   const approval = { ...question(), details: "x".repeat(60_000) };
@@ -105,7 +121,7 @@ test("other owners, superseded epochs and invalid requests are rejected", async 
   expect(await create({ token: "a.b" })).toBe("bad-request");
   expect(await create({ deadline: Infinity })).toBe("bad-request");
   expect(await create({ schema: { type: "text" } })).toBe("contract-invalid");
-  for (const details of ["x".repeat(70_000), JSON.parse("[".repeat(100) + "]".repeat(100))]) {
+  for (const details of ["x".repeat(70_000), JSON.parse("[".repeat(100) + "]".repeat(100)) as unknown]) {
     expect(await create({ approval: { ...question(), details } })).toBe("bad-request");
   }
   expect(await codeOf(checkpoints.wait("bad"))).toBe("not-found");

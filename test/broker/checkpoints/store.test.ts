@@ -1,6 +1,7 @@
 /** The checkpoint store and timer writer on a real broker, run step by step without their background loops. */
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { overdueTimers } from "../../../services/provisioner/check/timers.ts";
 import { reconcile } from "../../../services/provisioner/checkpoints/reconciler.ts";
 import { type ResumeContext, resumeCheckpoint } from "../../../services/provisioner/checkpoints/resume.ts";
 import {
@@ -17,6 +18,7 @@ import { setUpStreams } from "../../../services/provisioner/setup.ts";
 import { apiRequest, objectIn } from "../../../shared/broker/api.ts";
 import { leaderLast } from "../../../shared/broker/storage/leader.ts";
 import { SimulatedCrash, createWriter } from "../../../shared/broker/storage/write.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
 import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
 import { encodeJson } from "../../../shared/protocol/base/json.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
@@ -122,7 +124,10 @@ test("W136A.10 the reconciler adds a missing schedule once, and expires a checkp
   await runReconciler();
   expect((await timer(spec, "armed"))?.seq).toBe(armed?.seq);
   await disarm(context, stored);
-  await runReconciler(at(spec.deadline + 60_000));
+  const later = at(spec.deadline + 120_000);
+  expect(await overdueTimers(later)).toMatchObject([{ check: "timers" }]);
+  await runReconciler(later);
+  expect(await overdueTimers(later)).toEqual([]);
   expect((await current(spec)).state).toBe("expired");
 });
 
@@ -176,7 +181,7 @@ test("W136A.12 only a resume names an answer, and settlements have no other keys
   expect(statuses).toEqual([true, false]);
 });
 
-test("W136A.11 a schedule outlives the stream's max_age, also across a broker restart", async () => {
+test("W136A.11 a schedule outlives the stream's max_age, and is restored after a broker restart", async () => {
   const { store, writer } = context;
   const config = objectIn(await apiRequest(store, jsApi.streamInfo(names.ept), "read"), "config");
   await apiRequest(store, jsApi.streamUpdate(names.ept), "update", { ...config, max_age: 2e8, duplicate_window: 1e8 });
@@ -186,6 +191,12 @@ test("W136A.11 a schedule outlives the stream's max_age, also across a broker re
   await until("a later message ages out", async () => (await timer(plain, "armed")) === undefined);
   expect(await timer(far, "armed")).toBeDefined();
 
+  // The fired message ages out too, so count sequences: one for the schedule and one for the fire.
+  const lastSeq = async () => (await streamState(store, names.ept)).lastSeq;
+  const before = await lastSeq();
+  await arm(context, await createCheckpoint(context, specOf("soon", Date.now() + 1500)));
+  await until("a timer older than max_age fires", async () => (await lastSeq()) >= before + 2);
+
   await broker.kill();
   await broker.restart();
   await until("the client reconnects", () =>
@@ -194,6 +205,7 @@ test("W136A.11 a schedule outlives the stream's max_age, also across a broker re
       () => false,
     ),
   );
+  // A restarting broker drops old messages even if their TTL is "never", so the reconciler schedules it again.
   await runReconciler();
   expect(await timer(far, "armed")).toBeDefined();
   await runReconciler(at(far.deadline + 60_000));
