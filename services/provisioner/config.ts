@@ -19,7 +19,7 @@ export const provisionerConfig = defineServiceConfig("provisioner", DEFAULT_LIMI
     env: "COTAL_PROVISIONER_SERVE_SECONDS",
     schema: wholeNumber(5, CredentialLifetime.Service),
     default: CredentialLifetime.Service,
-    doc: "Lifetime in seconds of a custom endpoint instance's credential. A running instance renews it; a process that takes over the instance waits for it to expire.",
+    doc: "Lifetime in seconds of a custom endpoint instance's credential. A running instance renews it. In a static space, a process that takes over the instance waits for it to expire.",
     example: "120",
   }),
 });

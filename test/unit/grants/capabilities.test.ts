@@ -139,6 +139,18 @@ describe("PD.06 W132.07 a serve credential", () => {
     expect(PROFILES.service).toMatchObject({ trusted: false, lifeSeconds: 600, accounts: ["front"] });
   });
 
+  test("with too many commands to list, is still limited to its endpoint, queue group and instance", () => {
+    const commands = Array.from({ length: 192 }, (_, at) => `command-${at}`);
+    const { sub } = permissionsOf(profileRows("service", { ...scope, commands }), Account.Front);
+    expect(sub.allow.filter((entry) => entry.startsWith("cotal.main.ep."))).toEqual(
+      ["ep", "ep.v1"].flatMap((rail) => [
+        `cotal.main.${rail}.one.${e}.*.> ${e}`,
+        `cotal.main.${rail}.all.${e}.*.>`,
+        `cotal.main.${rail}.inst.${e}.${iid}.*.>`,
+      ]),
+    );
+  });
+
   test("a command that is named twice is served once", () => {
     const twice = profileRows("service", { ...scope, commands: ["say", "say", "stop"] });
     expect(twice).toEqual(profileRows("service", scope));
