@@ -46,7 +46,7 @@ export type LedgerStore = {
    * because it may be called more than once per row.
    */
   readonly scan: <T>(query: Scan, pick: (key: string, row: FoundRow) => T | undefined) => Promise<readonly T[]>;
-  /** Lists all keys that match `prefix.*` and have a value, using leader reads. */
+  /** Lists all keys that match a filter such as `prefix.*` and have a value, using leader reads. */
   readonly keys: (bucket: LedgerBucket, filter: string) => Promise<readonly string[]>;
 };
 

@@ -121,7 +121,8 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
 }
 
 /** The role is left out: it limits what the run's agents may hold, and the run itself takes no requests. */
-async function prepareFrontLogin(deps: RunDeps, holderScope: HolderScope, { role: _, ...lists }: RunCeiling) {
+async function prepareFrontLogin(deps: RunDeps, holderScope: HolderScope, granted: RunCeiling) {
+  const { role: _, ...lists } = granted;
   const [{ commands }] = await Promise.all([
     resolveCapabilities(deps.ledger, lists.capabilities),
     syncAcl(deps, holderScope, lists),

@@ -5,10 +5,12 @@
  * Invariants
  * 1. An instance is available if its three ledger rows agree: its gate is open, its registration (`spec`) has the
  *    revision and owner stored in the gate, and its status has the gate's epoch. Nothing checks that it responds.
+ *    The space's own manager daemon has no gate per instance. It needs an active lifecycle and the status `ready`.
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
 import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
+import { readHead } from "../../../shared/ledger/transitions.ts";
 import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
 import {
@@ -50,13 +52,18 @@ type ManagerDeps = {
 
 const endpoint = EndpointName.Manager;
 
-/** Reads an instance of any owner. Returns `undefined` if it has no gate. */
-async function readManager({ ledger }: Pick<ManagerDeps, "ledger">, instanceId: string): Promise<Manager | undefined> {
+/** Reads an instance of any owner. Returns `undefined` if there is none. */
+async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId: string): Promise<Manager | undefined> {
   const [gate, spec, status] = await Promise.all([
     readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),
     readRow(ledger, "records", endpointKey.spec(endpoint, instanceId), ServiceSpec),
     readRow(ledger, "records", endpointKey.status(endpoint, instanceId), ServiceStatus),
   ]);
+  if (gate === undefined && spec !== undefined && isReservedOwner(spec.value.owner)) {
+    const daemon = { owner: spec.value.owner, actor: endpoint };
+    const isReady = status?.value.state === "ready" && (await readHead(ledger, daemon))?.value.state === "active";
+    return isReady ? { instanceId, principal: daemon, epoch: status.value.epoch } : undefined;
+  }
   const principal = parseDotForm(gate?.value.principal ?? "");
   if (gate === undefined || principal === undefined) return undefined;
   const { state, registrationRevision, processEpoch: epoch } = gate.value;
@@ -71,8 +78,12 @@ async function readManager({ ledger }: Pick<ManagerDeps, "ledger">, instanceId: 
 }
 
 async function managersFor(deps: ManagerDeps, owner: string): Promise<{ own: Manager[]; host: Manager[] }> {
-  const keys = await deps.ledger.keys("auth", endpointKey.gatesOf(endpoint));
-  const ids = keys.map((key) => instanceOfGate(endpoint, key)).filter((id) => id !== undefined);
+  const [gates, specs] = await Promise.all([
+    deps.ledger.keys("auth", endpointKey.gatesOf(endpoint)),
+    deps.ledger.keys("records", endpointKey.spec(endpoint, "*")),
+  ]);
+  const found = [...gates.map((key) => instanceOfGate(endpoint, key)), ...specs.map((key) => key.split(".").at(-2))];
+  const ids = [...new Set(found)].filter((id) => id !== undefined);
   const all = (await Promise.all(ids.map((id) => readManager(deps, id)))).filter((manager) => manager !== undefined);
   return {
     own: all.filter(({ principal }) => principal.owner === owner),
