@@ -11,8 +11,9 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { AuthFile } from "../../shared/trust/auth-folder.ts";
+import { permissionsOf } from "../../shared/grants/permissions.ts";
 import { Account } from "../../shared/grants/row.ts";
-import { CredentialLifetime } from "../../shared/grants/matrix.ts";
+import { CredentialLifetime, profileRows } from "../../shared/grants/matrix.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/protocol/base/principals.ts";
 import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
 import { type SpaceKeys } from "../../shared/trust/accounts.ts";
@@ -29,7 +30,7 @@ import {
 } from "../../shared/trust/folder.ts";
 import { IssuedList } from "../../shared/trust/issued.ts";
 import type { SpaceFile } from "../../shared/trust/space-file.ts";
-import { type CredentialView, mintUser } from "../../shared/trust/jwt.ts";
+import { type CredentialView, mintUser, publishSubjects } from "../../shared/trust/jwt.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { systemOwner } from "../../shared/trust/owner.ts";
 
@@ -83,7 +84,7 @@ export async function ensureOperatorCredential(
   if (existing !== undefined && existsSync(listPath)) {
     const { expires = 0, userKey } = existing;
     if (userKey in revoked) writePrivate(uidPath, generateLifecycleUid(randomBytes));
-    else if (expires - nowSeconds > CredentialLifetime.Static / 2) return;
+    else if (expires - nowSeconds > CredentialLifetime.Static / 2 && allowsEveryCommand(path)) return;
   }
   const user = newKey("user");
   const uid = readOrCreateUid(uidPath);
@@ -103,6 +104,20 @@ export async function ensureOperatorCredential(
   const entry = { ...holder.principal, uid, credentialId: user.publicKey, expires };
   appendIssued(state, trust.space, auth, nowSeconds, entry);
   writePrivate(path, formatCreds(jwt, user));
+}
+
+/** False for an operator credential from an earlier version, which had fewer commands. */
+function allowsEveryCommand(path: string): boolean {
+  const { jwt, view } = readCredsFile(path);
+  const allowed = publishSubjects(jwt);
+  const scope = {
+    space: view.space,
+    holder: { principal: view.principal, uid: view.uid },
+    inboxNonce: view.inboxNonce,
+  };
+  return permissionsOf(profileRows("operator", scope), Account.Front).pub.allow.every((subject) =>
+    allowed.includes(subject),
+  );
 }
 
 /** `issued.json` is in the key folder of the daemon that writes the ledger. */

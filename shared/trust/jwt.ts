@@ -141,16 +141,22 @@ const Claims = z.looseObject({
   }),
 });
 
-/** Parses a Cotal user JWT. Throws `unauthenticated` for any other JWT. */
-export function readUserJwt(jwt: string): CredentialView {
-  let claims: z.infer<typeof Claims>;
+function readClaims(jwt: string): z.infer<typeof Claims> {
   try {
     // The library's `decode` verifies signatures slowly, so it is only a fallback for JWTs that our verifier rejects.
     const verified = verifiedClaims(Buffer.from(jwt), MAX_JWT_BYTES, ACCOUNT_NKEY);
-    claims = Claims.parse(verified.ok ? verified.claims : decode(jwt));
+    return Claims.parse(verified.ok ? verified.claims : decode(jwt));
   } catch (cause) {
     throw invalidCredential("its JWT does not parse", cause);
   }
+}
+
+/** The subjects that a user JWT may publish to. */
+export const publishSubjects = (jwt: string): readonly string[] => readClaims(jwt).nats.pub?.allow ?? [];
+
+/** Parses a Cotal user JWT. Throws `unauthenticated` for any other JWT. */
+export function readUserJwt(jwt: string): CredentialView {
+  const claims = readClaims(jwt);
   const tags = claims.nats.tags ?? [];
   const tagValues = (name: string) =>
     tags.flatMap((tag) => (tag.startsWith(`${name}:`) ? [tag.slice(name.length + 1)] : []));
