@@ -42,7 +42,7 @@ export async function issueDaemonCredential(
   const { jwt } = await mintUser({
     ...signerFor(keys, args.account),
     profile,
-    scope: { space, holder, inboxNonce, instanceId, epoch },
+    scope: { space, holder, inboxNonce, instanceId, epoch, endpoint: args.endpoint },
     userKey,
     expires,
     limits: UNLIMITED,

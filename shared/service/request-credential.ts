@@ -18,9 +18,7 @@ import { waitFor } from "./wait.ts";
 
 const DEADLINE_MS = 5_000;
 
-type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch"> & {
-  readonly endpoint?: string;
-};
+type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch" | "endpoint">;
 
 export function createRequester(scope: SpaceScope) {
   const { space, users, lifeSeconds } = scope;

@@ -19,6 +19,8 @@ export const DaemonCredentialArgs = z.strictObject({
   profile: z.string().max(64),
   account: z.enum(["front", "store"]),
   instanceId: uid,
+  /** For a profile that calls one endpoint. */
+  endpoint: z.string().max(64).optional(),
   /** Omitted at startup, to get a new epoch. */
   epoch: epoch.optional(),
   /** Shortens the profile's lifetime. */
