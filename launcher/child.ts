@@ -79,10 +79,11 @@ export async function trackChild(options: ChildOptions): Promise<Child> {
 
 async function untilReady(options: ChildOptions, ended: Promise<ChildExit>, exited: AbortSignal): Promise<void> {
   const { readyTimeoutMs, exitError } = options;
-  const ready = options.untilReady(exited);
   const failed = ended.then((end) => {
     throw exitError(end);
   });
+  // `untilReady` also returns when the child exits.
+  const ready = options.untilReady(exited).then(() => (exited.aborted ? failed : undefined));
   await withTimeout(Promise.race([ready, failed]), readyTimeoutMs, () => startupTimeoutError(options));
 }
 
