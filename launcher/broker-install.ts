@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { fetchBounded } from "../shared/http/fetch.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../shared/protocol/base/errors.ts";
 import { brokerVersion } from "./broker-binary.ts";
 
@@ -92,16 +93,9 @@ export const debianSource: BrokerSource = async (folder) => {
 
 async function download(url: string): Promise<Buffer> {
   try {
-    const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    if (!response.ok || response.body === null) throw new Error(`HTTP ${response.status}`);
-    const chunks: Uint8Array[] = [];
-    let size = 0;
-    for await (const chunk of response.body as AsyncIterable<Uint8Array>) {
-      size += chunk.length;
-      if (size > MAX_DOWNLOAD_BYTES) throw new Error(`it is larger than ${MAX_DOWNLOAD_BYTES} bytes`);
-      chunks.push(chunk);
-    }
-    return Buffer.concat(chunks);
+    const response = await fetchBounded(new URL(url), { signal: AbortSignal.timeout(TIMEOUT_MS) }, MAX_DOWNLOAD_BYTES);
+    if (!response.ok) throw new Error(`HTTP ${response.status}`);
+    return Buffer.from(await response.arrayBuffer());
   } catch (thrown) {
     const { message } = toCotalError((thrown as Error).cause ?? thrown);
     throw notExecuted(ErrorCode.Unavailable, `cannot download ${url}: ${message}`, "try --mirror URL or --from debian");

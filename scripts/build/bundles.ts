@@ -25,6 +25,8 @@ export async function bundleCli(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: "./cli/main.ts",
+    // Large, and imported only when a proxy is configured.
+    external: ["undici"],
     plugins: [lazyImports(RARELY_USED)],
     output: {
       dir,

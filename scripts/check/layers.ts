@@ -41,6 +41,7 @@ const MODULES: readonly Module[] = [
     packages: { acorn: "*", zod: "*", "node:crypto": ["hash"] },
   },
   { path: "shared/files", layer: 1 },
+  { path: "shared/http", layer: 1 },
   { path: "shared/agents", layer: 2 },
   { path: "shared/trust", layer: 2 },
   { path: "shared/broker", layer: 2, beside: ["shared/trust"] },
