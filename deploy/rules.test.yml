@@ -300,6 +300,18 @@ tests:
             exp_annotations: { summary: "The delivery service's system credential for main expires within 7 days" }
 
   # Expiry two hours before and after the 14-day threshold.
+  - name: CotalIssuerKeysFailing
+    interval: 1m
+    input_series:
+      - { series: 'cotal_auth_issuer_keys_failing{space="main", instance="a"}', values: "1x6" }
+      - { series: 'cotal_auth_issuer_keys_failing{space="lab", instance="a"}', values: "1 0x5" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalIssuerKeysFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: "The identity provider's keys for main cannot be fetched" }
+
   - name: CotalCertificateEnds
     interval: 15s
     input_series:

@@ -91,6 +91,11 @@ groups:
         expr: min by (space) (cotal_delivery_system_credential_end_seconds) - time() < 7 * 86400
         labels: { severity: warning }
         annotations: { summary: "The delivery service's system credential for {{ $labels.space }} expires within 7 days" }
+      - alert: CotalIssuerKeysFailing
+        expr: max by (space) (cotal_auth_issuer_keys_failing) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "The identity provider's keys for {{ $labels.space }} cannot be fetched" }
       - alert: CotalCertificateEnds
         expr: min by (space) (cotal_auth_certificate_end_seconds) - time() < 14 * 86400
         labels: { severity: warning }

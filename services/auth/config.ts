@@ -9,6 +9,7 @@ import { DEFAULT_MAX_EXCHANGES } from "./edge/exchange.ts";
 import { MAX_CHAT_SLOTS } from "../../shared/protocol/ledger/chat-rows.ts";
 import { DEFAULT_ALGORITHMS } from "./edge/idp.ts";
 import { TLS_SETTING } from "./edge/face-tls.ts";
+import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
 import { FACE_SETTING, type PublicEntry, networks, publicEntries } from "./public-faces.ts";
@@ -99,6 +100,43 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     default: ["openid", "offline_access"],
     doc: "Scopes that `cotal login` requests. `offline_access` keeps users signed in, if the issuer supports it.",
     example: "openid,offline_access,groups",
+  }),
+  idpRequiredClaims: setting<readonly string[] | undefined>({
+    env: "COTAL_IDP_REQUIRED_CLAIMS",
+    schema: list.optional(),
+    doc: "Rules of the form `CLAIM=VALUE` that every ID token must satisfy. If unset, all users of the issuer can sign in.",
+    example: "hd=example.com,groups=engineering",
+  }),
+  idpClients: setting<readonly string[] | undefined>({
+    env: "COTAL_IDP_CLIENTS",
+    schema: list.optional(),
+    doc: "Other client IDs that are accepted as an ID token's `aud` or `azp`.",
+    example: "cotal-device",
+  }),
+  idpMaxKeyAgeSeconds: setting({
+    env: "COTAL_IDP_MAX_KEY_AGE_SECONDS",
+    schema: wholeNumber(600, 604_800),
+    default: DEFAULT_MAX_KEY_AGE_SECONDS,
+    doc: "How long after the last successful fetch the issuer's signing keys are used while it is unreachable.",
+    example: "3600",
+  }),
+  idpRedirectPort: setting<number | undefined>({
+    env: "COTAL_IDP_REDIRECT_PORT",
+    schema: wholeNumber(1, 65_535).optional(),
+    doc: "The port in the redirect URI of `cotal login`, for providers that match it exactly. If unset, any free port is used.",
+    example: "8250",
+  }),
+  idpPrompt: setting<string | undefined>({
+    env: "COTAL_IDP_PROMPT",
+    schema: oneOf(["consent", "login", "select_account", "omit"]).optional(),
+    doc: "The `prompt` parameter of `cotal login`. If unset, it is `consent` with the scope `offline_access`, except at Microsoft Entra.",
+    example: "omit",
+  }),
+  idpPublicClientSecret: setting<string | undefined>({
+    env: "COTAL_IDP_PUBLIC_CLIENT_SECRET",
+    schema: line.optional(),
+    doc: "The client secret that Google requires of desktop applications. The exchange gives it to anyone, so never use that of a confidential client.",
+    example: "desktop-client-value",
   }),
   idpDmReaderAudience: setting<string | undefined>({
     env: "COTAL_IDP_DM_READER_AUDIENCE",

@@ -4,6 +4,7 @@
  * Invariant: events carry no secrets, and log lines that clients can trigger are rate-limited.
  */
 import type { Context } from "../../shared/daemon/lifecycle.ts";
+import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/protocol/api/exchange-shapes.ts";
 import { RequestFault } from "../../shared/trust/callout.ts";
 import { DEV_ISSUER_NOTICE } from "./dev-issuer.ts";
 import type { Rate } from "../../shared/serve/token-buckets.ts";
@@ -46,12 +47,17 @@ export function edgeSettings(
     labels: ["space"],
   });
   const idp = idpSettings(values);
+  if (idp?.unrestricted === true) {
+    const fields = { issuer: idp.issuer, next: RESTRICT_SIGN_IN_ADVICE };
+    log.warn("Anyone with an account at the identity provider can join, read and post", fields);
+  }
+  const onFetch = keyFetchTelemetry(context);
   const onTls = tlsTelemetry(context);
   const publicFace = publicFaces(values);
   const operatorFace = operatorFaces(values);
   const limiterFor = (cause: unknown): LogLimiter => (cause === undefined ? logLimiters.refusals : logLimiters.faults);
   return (space) => ({
-    idp,
+    idp: idp && { ...idp, onFetch: onFetch(space) },
     devIssuer: values.devIssuer,
     faceFile: values.faceFile,
     operatorFace: operatorFace(space),
@@ -102,6 +108,18 @@ export function edgeSettings(
     onTls: onTls(space),
     onDevIssuer: () => log.warn(DEV_ISSUER_NOTICE, { space }),
   });
+}
+
+function keyFetchTelemetry({ log, metrics }: Context<AuthValues>): (space: string) => (error?: unknown) => void {
+  const failing = metrics.gauge({
+    name: `${metrics.prefix}issuer_keys_failing`,
+    help: "1 if the last fetch of the identity provider's signing keys failed.",
+    labels: ["space"],
+  });
+  return (space) => (error) => {
+    failing.set({ space }, error === undefined ? 0 : 1);
+    if (error !== undefined) log.warn("Cannot fetch the identity provider's signing keys", { space, err: error });
+  };
 }
 
 function adviceFor(fault: RequestFault): string {

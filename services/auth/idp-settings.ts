@@ -3,26 +3,15 @@
  * forever, opening connections and writing rows each time.
  */
 import { badRequest } from "../../shared/protocol/base/errors.ts";
-import { checkAddress } from "./edge/idp.ts";
+import { parseClaimRule } from "./edge/claim-rules.ts";
+import { checkAddress } from "./edge/issuer-keys.ts";
 import type { FaceSettings } from "./open-faces.ts";
 import type { AuthValues } from "./config.ts";
-
-type IdpValues = Pick<
-  AuthValues,
-  | "idpIssuer"
-  | "idpAudience"
-  | "idpJwks"
-  | "idpAlgorithms"
-  | "idpScopes"
-  | "idpDmReaderAudience"
-  | "devIssuer"
-  | "roles"
->;
 
 const SET_BOTH = "set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE";
 
 /** Returns `undefined` if no provider is configured or needed. Throws `bad-request` if the settings conflict. */
-export function idpSettings(values: IdpValues): FaceSettings["idp"] {
+export function idpSettings(values: AuthValues): FaceSettings["idp"] {
   const { idpIssuer: issuer, idpAudience: audience, idpJwks: jwks, idpDmReaderAudience: dmReaderAudience } = values;
   if (issuer === undefined || audience === undefined) {
     if (issuer !== undefined) throw badRequest("COTAL_IDP_ISSUER is set, but COTAL_IDP_AUDIENCE is not", SET_BOTH);
@@ -39,6 +28,15 @@ export function idpSettings(values: IdpValues): FaceSettings["idp"] {
     audience,
     algorithms: values.idpAlgorithms,
     scopes: values.idpScopes,
+    clients: values.idpClients ?? [],
+    rules: values.idpRequiredClaims?.map(parseClaimRule) ?? [],
+    unrestricted: values.policy === "auto" && values.idpRequiredClaims === undefined,
+    maxKeyAgeMs: values.idpMaxKeyAgeSeconds * 1000,
+    login: {
+      redirectPort: values.idpRedirectPort,
+      prompt: values.idpPrompt,
+      clientSecret: values.idpPublicClientSecret,
+    },
     ...(jwks === undefined ? {} : { jwks }),
     ...(dmReaderAudience === undefined ? {} : { dmReaderAudience }),
   };

@@ -26,6 +26,7 @@ import { type FaceEvent, type FaceOptions, type FaceRoute, type OpenFace, startF
 import {
   type DmReaderVerifier,
   type IdentityProvider,
+  type IdpOptions,
   createDmReaderVerifier,
   createIdentityProvider,
 } from "./edge/idp.ts";
@@ -33,7 +34,7 @@ import { managerInstances } from "./edge/manager-instances.ts";
 import { retireLifecycleRoute } from "./edge/retire-route.ts";
 import { createProbingBudget } from "./edge/probing-budget.ts";
 import { type WindowSize, createSelectionWindows } from "./edge/selection-windows.ts";
-import { signInRoute } from "./edge/sign-in.ts";
+import { type SignInSource, signInRoute } from "./edge/sign-in.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
 import type { Chat } from "./plane/chat/chat.ts";
@@ -42,15 +43,11 @@ import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
 
 export type FaceSettings = {
   readonly idp:
-    | {
-        readonly issuer: string;
-        readonly audience: string;
-        readonly jwks?: string;
-        readonly algorithms: readonly string[];
-        readonly scopes: readonly string[];
-        /** For tokens that only allow reading one inbox (§10 `dm-reader`). Must differ from `audience`. */
-        readonly dmReaderAudience?: string;
-      }
+    | (Omit<IdpOptions, "now"> &
+        SignInSource & {
+          /** For tokens that only allow reading one inbox (§10 `dm-reader`). Must differ from `audience`. */
+          readonly dmReaderAudience?: string;
+        })
     | undefined;
   readonly devIssuer: boolean;
   /** Path of the file that gives local programs the URL and access secret of the loopback face (`operatorFace`). */
@@ -208,7 +205,7 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
       now: Date.now,
       onEvent: source.onChat,
     }),
-    signInRoute(source.idp),
+    signInRoute(source.idp, face === Face.Loopback),
   ];
 }
 
@@ -238,7 +235,8 @@ function dmReaderVerifier({ idp }: FaceSettings): DmReaderVerifier | undefined {
       next: "set COTAL_IDP_DM_READER_AUDIENCE to an audience that the issuer uses for nothing else",
     });
   }
-  return createDmReaderVerifier({ ...idp, audience: dmReaderAudience, now: Date.now });
+  const clients = [idp.audience, ...(idp.clients ?? [])];
+  return createDmReaderVerifier({ ...idp, clients, audience: dmReaderAudience, now: Date.now });
 }
 
 function throwNoProvider(devIssuer: boolean): never {

@@ -7,33 +7,31 @@
  * 2. Other token types and logout tokens (those with an `events` claim) are rejected. A token with a `purpose` claim is
  *    accepted only for that purpose.
  * 3. Each kind of failure has its own `ProofFault`, and none includes token contents.
- * 4. An issuer outage is reported as `unreachable`, never as a bad token. Keys are refetched at most once per
- *    `COOLDOWN_MS`.
+ * 4. An issuer outage is reported as `unreachable`, never as a bad token.
  */
-import { type JWTPayload, type JWTVerifyGetKey, createLocalJWKSet, createRemoteJWKSet, errors, jwtVerify } from "jose";
+import { type JWTPayload, type JWTVerifyGetKey, errors, jwtVerify } from "jose";
 import { z } from "zod";
 import { badRequest } from "../../../shared/protocol/base/errors.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/protocol/base/grammar.ts";
+import { type ClaimRule, satisfiesRule } from "./claim-rules.ts";
+import { type IssuerKeyOptions, IssuerMismatchError, checkAddress, issuerKeys } from "./issuer-keys.ts";
 
 const MAX_ID_TOKEN_BYTES = 16 * 1024;
 export const DEFAULT_ALGORITHMS = ["RS256", "PS256", "ES256", "EdDSA"] as const;
 
 const CLOCK_TOLERANCE_SECONDS = 10;
-const FETCH_TIMEOUT_MS = 5_000;
-const COOLDOWN_MS = 10_000;
-const MAX_DISCOVERY_BYTES = 64 * 1024;
+const ENTRA_BACKDATE_SECONDS = 300;
 const MAX_SUBJECT_LENGTH = 512;
 
-export type IdpOptions = {
-  readonly issuer: string;
+export type IdpOptions = IssuerKeyOptions & {
   readonly audience: string;
-  /** JWKS URL. Defaults to the one in the issuer's discovery document. */
-  readonly jwks?: string;
+  /** Other clients whose tokens are accepted. */
+  readonly clients?: readonly string[];
+  /** All must hold. */
+  readonly rules?: readonly ClaimRule[];
   readonly algorithms?: readonly string[];
   /** Local keys to use instead of fetching them. */
   readonly keys?: JWTVerifyGetKey;
-  /** Epoch milliseconds. */
-  readonly now: () => number;
 };
 
 export const ProofFault = {
@@ -45,11 +43,14 @@ export const ProofFault = {
   BadSignature: "bad-signature",
   WrongIssuer: "wrong-issuer",
   WrongAudience: "wrong-audience",
+  WrongClient: "wrong-client",
+  NotAllowed: "not-allowed",
   NotYetValid: "not-yet-valid",
   Expired: "expired",
   MissingClaim: "missing-claim",
   Purpose: "purpose",
   Unreachable: "unreachable",
+  IssuerMisconfigured: "issuer-misconfigured",
 } as const;
 export type ProofFault = (typeof ProofFault)[keyof typeof ProofFault];
 
@@ -59,7 +60,7 @@ type RejectedToken = { readonly ok: false; readonly fault: ProofFault };
 type VerifiedToken = {
   readonly ok: true;
   readonly person: Person;
-  /** The token's `iat` and `exp`, in Unix seconds. */
+  /** When the token was issued and when it expires, in Unix seconds. */
   readonly issued: number;
   readonly expires: number;
 };
@@ -79,7 +80,7 @@ const fault = (reason: ProofFault): RejectedToken => ({ ok: false, fault: reason
 
 /** Throws `bad-request` if the options are insecure. */
 export function createIdentityProvider(options: IdpOptions): IdentityProvider {
-  const verifyToken = createVerifier(options);
+  const verifyToken = createVerifier(options, [options.audience, ...(options.clients ?? [])]);
   return {
     verify: async (idToken) => {
       const token = await verifyToken(idToken);
@@ -93,7 +94,7 @@ const DM_READER = "dm-reader";
 
 /** Verifies `dm-reader` tokens, which have a different audience from ordinary ID tokens (§10). */
 export function createDmReaderVerifier(options: IdpOptions): DmReaderVerifier {
-  const verifyToken = createVerifier(options);
+  const verifyToken = createVerifier(options, [options.audience]);
   return {
     verify: async (idToken) => {
       const token = await verifyToken(idToken);
@@ -115,8 +116,9 @@ const DmReaderClaims = z.looseObject({
 
 type Token = { readonly ok: true; readonly payload: JWTPayload; readonly verified: VerifiedToken } | RejectedToken;
 
-function createVerifier(options: IdpOptions): (idToken: string) => Promise<Token> {
-  const { issuer, audience, now } = options;
+function createVerifier(options: IdpOptions, audience: string[]): (idToken: string) => Promise<Token> {
+  const { issuer, clients = [], rules = [], now } = options;
+  const allowedClients = new Set<unknown>([undefined, options.audience, ...clients]);
   const algorithms = [...(options.algorithms ?? DEFAULT_ALGORITHMS)];
   const disallowed = algorithms.find((name) => !/^(?:RS|PS|ES)(?:256|384|512)$|^EdDSA$|^Ed25519$/.test(name));
   if (algorithms.length === 0 || disallowed !== undefined) {
@@ -145,8 +147,13 @@ function createVerifier(options: IdpOptions): (idToken: string) => Promise<Token
       const { sub, iat = 0, exp = 0 } = payload;
       if (iat * 1000 > now() + CLOCK_TOLERANCE_SECONDS * 1000) return fault(ProofFault.NotYetValid);
       if (!isSubject(sub)) return fault(ProofFault.MissingClaim);
+      // Another application of the same issuer can be given tokens that include our audience.
+      if (!allowedClients.has(payload["azp"])) return fault(ProofFault.WrongClient);
+      if (!rules.every((rule) => satisfiesRule(payload, rule))) return fault(ProofFault.NotAllowed);
+      // Microsoft Entra, recognised by its tenant claim, dates tokens in the past to allow for clock skew.
+      const backdated = typeof payload["tid"] === "string" && payload.nbf === iat ? ENTRA_BACKDATE_SECONDS : 0;
       // A NumericDate may be fractional (RFC 7519, section 2), but bearers use whole seconds.
-      const [issued, expires] = [Math.floor(iat), Math.floor(exp)];
+      const [issued, expires] = [Math.floor(iat) + backdated, Math.floor(exp)];
       return { ok: true, payload, verified: { ok: true, person: { issuer, subject: sub }, issued, expires } };
     } catch (error) {
       return fault(faultOf(error));
@@ -178,82 +185,10 @@ const BY_CLAIM: Readonly<Record<string, ProofFault>> = {
 };
 
 function faultOf(error: unknown): ProofFault {
+  if (error instanceof IssuerMismatchError) return ProofFault.IssuerMisconfigured;
   if (error instanceof errors.JWTClaimValidationFailed) {
     return error.reason === "missing" ? ProofFault.MissingClaim : (BY_CLAIM[error.claim] ?? ProofFault.MissingClaim);
   }
   if (error instanceof errors.JOSEError) return BY_CODE[error.code] ?? ProofFault.Unreachable;
   return ProofFault.Unreachable;
-}
-
-const Discovery = z.object({ issuer: z.string(), jwks_uri: z.string() });
-
-type Keys = ReturnType<typeof createRemoteJWKSet>;
-
-/** Discovers the issuer's JWKS once, and refetches it when it is stale or a token has an unknown key ID. */
-function issuerKeys({ issuer, jwks, now }: Pick<IdpOptions, "issuer" | "jwks" | "now">): JWTVerifyGetKey {
-  let remoteKeys: Keys | undefined;
-  let discovery: Promise<Keys> | undefined;
-  let failedAt = -Infinity;
-  const find = async (): Promise<Keys> => {
-    const address = jwks ?? (await discover(issuer));
-    return createRemoteJWKSet(new URL(address), { timeoutDuration: FETCH_TIMEOUT_MS, cooldownDuration: COOLDOWN_MS });
-  };
-  return async (header, token) => {
-    const sinceFailureMs = now() - failedAt;
-    // A negative value means that the clock was set back, which must not extend the cooldown.
-    if (sinceFailureMs >= 0 && sinceFailureMs < COOLDOWN_MS) {
-      // Use cached keys, so that a failed fetch triggered by an unknown key ID does not lock out valid tokens.
-      const cached = remoteKeys?.fresh === true ? remoteKeys.jwks() : undefined;
-      if (cached === undefined) throw new TypeError("the issuer was unreachable on the last attempt");
-      return createLocalJWKSet(cached)(header, token);
-    }
-    try {
-      remoteKeys ??= await (discovery ??= find());
-      return await remoteKeys(header, token);
-    } catch (error) {
-      discovery = undefined;
-      if (!(error instanceof errors.JOSEError) || BY_CODE[error.code] === undefined) failedAt = now();
-      throw error;
-    }
-  };
-}
-
-async function discover(issuer: string): Promise<string> {
-  const response = await fetch(`${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`, {
-    redirect: "error",
-    signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
-    headers: { accept: "application/json" },
-  });
-  if (!response.ok) throw new TypeError("the issuer has no discovery document");
-  const { issuer: declaredIssuer, jwks_uri } = Discovery.parse(JSON.parse(await boundedText(response)));
-  // Prevents issuer mix-up attacks.
-  if (declaredIssuer !== issuer) throw new TypeError("the discovery document names another issuer");
-  checkAddress(jwks_uri);
-  return jwks_uri;
-}
-
-async function boundedText(response: Response): Promise<string> {
-  const { body } = response;
-  if (body === null) return "";
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of body as AsyncIterable<Uint8Array>) {
-    size += chunk.length;
-    if (size > MAX_DISCOVERY_BYTES) throw new TypeError("the discovery document is too large");
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString("utf8");
-}
-
-const LOOPBACK: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "[::1]"]);
-
-/** Requires HTTPS except on loopback, because keys fetched over plain HTTP could be forged. */
-export function checkAddress(address: string): void {
-  const url = URL.canParse(address) ? new URL(address) : undefined;
-  const safe = url?.protocol === "https:" || (url?.protocol === "http:" && LOOPBACK.has(url.hostname));
-  if (!safe)
-    throw badRequest(
-      "the identity provider's URL must start with https://",
-      "use an https:// URL for COTAL_IDP_ISSUER and COTAL_IDP_JWKS; http:// is allowed only on loopback",
-    );
 }

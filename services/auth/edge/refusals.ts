@@ -107,6 +107,8 @@ export function selectionRefused(reason: SelectionRefusal, error: string): FaceR
 const SIGN_IN = "sign in again: cotal login";
 const SETTINGS = "check that COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE match the client's sign-in settings";
 
+const EXACT_ISSUER = "COTAL_IDP_ISSUER must equal the iss claim of the tokens, including any trailing slash";
+
 const TOKEN_ERRORS: Readonly<Record<ProofFault, readonly [error: string, next: string]>> = {
   [ProofFault.TooLarge]: ["the ID token is too large", SIGN_IN],
   [ProofFault.Malformed]: ["the ID token is malformed", SIGN_IN],
@@ -114,8 +116,17 @@ const TOKEN_ERRORS: Readonly<Record<ProofFault, readonly [error: string, next: s
   [ProofFault.WrongAlgorithm]: ["the ID token is signed by an algorithm that is not allowed", SETTINGS],
   [ProofFault.UnknownKey]: ["the ID token is signed with a key that its issuer does not publish", SIGN_IN],
   [ProofFault.BadSignature]: ["the ID token has an invalid signature", SIGN_IN],
-  [ProofFault.WrongIssuer]: ["the ID token is from an issuer that this space does not trust", SETTINGS],
+  [ProofFault.WrongIssuer]: ["the ID token is from an issuer that this space does not trust", EXACT_ISSUER],
   [ProofFault.WrongAudience]: ["the ID token is for another audience", SETTINGS],
+  [ProofFault.WrongClient]: [
+    "the ID token was issued to another client",
+    "sign in with cotal login, or ask the operator to add that client to COTAL_IDP_CLIENTS",
+  ],
+  [ProofFault.NotAllowed]: [
+    "your account does not have the claims that this space requires",
+    "sign in with another account, or ask the operator to check COTAL_IDP_REQUIRED_CLAIMS",
+  ],
+  [ProofFault.IssuerMisconfigured]: ["the space's issuer setting differs from the provider's issuer", EXACT_ISSUER],
   [ProofFault.NotYetValid]: [
     "the ID token is not valid yet, probably because of clock skew",
     "synchronise the clocks of the auth service and the identity provider",
@@ -128,6 +139,7 @@ const TOKEN_ERRORS: Readonly<Record<ProofFault, readonly [error: string, next: s
 
 export function idTokenRejected(fault: ProofFault): FaceResponse {
   const [error, next] = TOKEN_ERRORS[fault];
-  const code = fault === ProofFault.Unreachable ? ErrorCode.Unavailable : ErrorCode.Unauthenticated;
+  const isServerFault = fault === ProofFault.Unreachable || fault === ProofFault.IssuerMisconfigured;
+  const code = isServerFault ? ErrorCode.Unavailable : ErrorCode.Unauthenticated;
   return refuse({ code, reason: `proof-${fault}`, error, next });
 }

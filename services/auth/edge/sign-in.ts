@@ -5,12 +5,19 @@
 import { ExchangePath, type SignInAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
 import type { FaceRoute } from "./http.ts";
 
-export type SignInSource = { readonly issuer: string; readonly audience: string; readonly scopes: readonly string[] };
+export type SignInSource = {
+  readonly issuer: string;
+  readonly audience: string;
+  readonly scopes: readonly string[];
+  readonly login?: Pick<SignInAnswer, "redirectPort" | "prompt" | "clientSecret">;
+  readonly unrestricted?: boolean;
+};
 
 /** Responds with an empty object if the space has no identity provider. */
-export function signInRoute(idp: SignInSource | undefined): FaceRoute {
+export function signInRoute(idp: SignInSource | undefined, isLoopback = false): FaceRoute {
   // An ID token's audience is the client ID (OIDC Core, section 2).
   const body: SignInAnswer =
-    idp === undefined ? {} : { issuer: idp.issuer, clientId: idp.audience, scopes: [...idp.scopes] };
+    idp === undefined ? {} : { issuer: idp.issuer, clientId: idp.audience, scopes: [...idp.scopes], ...idp.login };
+  if (isLoopback && idp?.unrestricted === true) body.unrestricted = true;
   return { method: "GET", path: ExchangePath.SignIn, guarded: false, handle: () => ({ status: 200, body }) };
 }

@@ -107,8 +107,17 @@ export const SignInAnswer = z.looseObject({
   issuer: z.string().max(512).optional(),
   clientId: z.string().min(1).max(256).optional(),
   scopes: z.array(z.string().min(1).max(128)).max(32).optional(),
+  redirectPort: z.number().int().min(1).max(65_535).optional(),
+  /** The OAuth `prompt` parameter, or `omit`. */
+  prompt: z.string().max(64).optional(),
+  /** For providers that require one of public clients. It is not confidential. */
+  clientSecret: z.string().max(512).optional(),
+  /** Set, on the loopback exchange only, if every user of the issuer can create actors. */
+  unrestricted: z.boolean().optional(),
 });
 export type SignInAnswer = z.infer<typeof SignInAnswer>;
+
+export const RESTRICT_SIGN_IN_ADVICE = "set COTAL_IDP_REQUIRED_CLAIMS, or COTAL_AUTH_POLICY=granted";
 
 /** An owner's manager instances. `ready` means registered, not necessarily responding. */
 export const ManagerInstancesAnswer = z.looseObject({

@@ -3,6 +3,7 @@ import { createHmac, createPublicKey } from "node:crypto";
 import { createServer } from "node:http";
 import { type JWTPayload, SignJWT, importJWK } from "jose";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { parseClaimRule } from "../../../services/auth/edge/claim-rules.ts";
 import { ProofFault, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";
 import { refusal } from "../../support/refusal.ts";
@@ -223,7 +224,56 @@ describe("an unreachable issuer", () => {
   });
 
   test("rejects a discovery document for another issuer", () =>
-    expectFault(token, ProofFault.Unreachable, at(provider, { issuer: `${provider.issuer}/` })));
+    expectFault(token, ProofFault.IssuerMisconfigured, at(provider, { issuer: `${provider.issuer}/` })));
+
+  test("cached keys serve for a day, and each failed fetch is reported", async () => {
+    let now = Date.now();
+    const { state, url } = await shakyKeys();
+    const failures: boolean[] = [];
+    const idp = at(provider, { jwks: url, now: () => now, onFetch: (error) => failures.push(error !== undefined) });
+    const lasting = await signed({ exp: now / 1000 + 200_000 });
+    state.isUp = true;
+    expect(await idp.verify(lasting)).toMatchObject({ ok: true });
+    state.isUp = false;
+    now += 23 * 3_600_000;
+    expect(await idp.verify(lasting)).toMatchObject({ ok: true });
+    now += 3_600_000;
+    await expectFault(lasting, ProofFault.Unreachable, idp);
+    expect(failures).toEqual([false, true, true]);
+  });
+});
+
+test("a token issued to another client is accepted only if that client is configured", async () => {
+  const foreign = await signed({ aud: ["cotal", "portal"], azp: "portal" });
+  await expectFault(foreign, ProofFault.WrongClient);
+  expect(await at(provider, { clients: ["portal"] }).verify(foreign)).toMatchObject({ ok: true });
+  expect(await at(provider).verify(await signed({ azp: "cotal" }))).toMatchObject({ ok: true });
+});
+
+test("the age of a token, which chat sessions limit, allows for Entra's backdating", async () => {
+  const iat = Math.floor(Date.now() / 1000) - 300;
+  expect(await at(provider).verify(await signed({ iat, nbf: iat, tid: "t" }))).toMatchObject({ issued: iat + 300 });
+  expect(await at(provider).verify(await signed({ iat, nbf: iat }))).toMatchObject({ issued: iat });
+});
+
+test.each([
+  ["hd=a.com", { hd: "a.com" }, true],
+  ["hd=a.com", {}, false],
+  ["tid=1,groups=eng|ops", { tid: 1, groups: ["x", "ops"] }, true],
+  ["tid=1,groups=eng|ops", { tid: 2, groups: ["eng"] }, false],
+  ["groups=eng", { groups: "engineering" }, false],
+  ["realm_access.roles=cotal", { realm_access: { roles: ["cotal"] } }, true],
+  ["https://a.com/team=x", { "https://a.com/team": "x" }, true],
+  ["email=*@a.com", { email: "Ann@A.com", email_verified: true }, true],
+  ["email=*@a.com", { email: "ann@a.com", email_verified: false }, false],
+  ["email=*@a.com", { email: "ann@nota.com", email_verified: true }, false],
+])("the rule %s admits %j: %s", async (rules, claims, ok) => {
+  const result = await at(provider, { rules: rules.split(",").map(parseClaimRule) }).verify(await signed(claims));
+  expect(result).toMatchObject(ok ? { ok } : { fault: ProofFault.NotAllowed });
+});
+
+test.each(["hd", "hd=", "=a", "groups=a|"])("the rule %s is invalid", (rule) => {
+  expect(refusal(() => parseClaimRule(rule)).code).toBe("bad-request");
 });
 
 test.each([

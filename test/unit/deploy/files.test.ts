@@ -18,10 +18,10 @@ const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf(
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
   const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose);
-  const documented = found(/^#(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
+  const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
   expect(overlays.length).toBe(4);
   expect(documented.toSorted()).toEqual(read.toSorted());
-  expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toBeNull();
+  expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);
 });
 
 /** Splits a compose file into services by indentation, which avoids a YAML parser. */

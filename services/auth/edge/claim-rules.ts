@@ -1,0 +1,34 @@
+/** Rules that limit a space to some users of its identity provider, such as `hd=example.com` or `groups=eng|ops`. */
+import { badRequest } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+
+/** The claim must equal one of the values or, if it is a list, contain one. */
+export type ClaimRule = { readonly claim: string; readonly values: readonly string[] };
+
+type Claims = Readonly<Record<string, unknown>>;
+
+export function parseClaimRule(text: string): ClaimRule {
+  const [, claim = "", alternatives = ""] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+  const values = alternatives.split("|").map((value) => value.trim());
+  if (!values.includes("")) return { claim: claim.trim(), values };
+  throw badRequest(
+    `COTAL_IDP_REQUIRED_CLAIMS has an invalid rule: ${JSON.stringify(text)}`,
+    "write CLAIM=VALUE, with | between alternatives and a comma between rules",
+  );
+}
+
+export function satisfiesRule(claims: Claims, { claim, values }: ClaimRule): boolean {
+  if (claim === "email") return values.some((value) => hasEmail(claims, value.toLowerCase()));
+  // A name can contain dots, as URLs do, or be a path such as realm_access.roles.
+  const child = (parent: unknown, name: string): unknown => (isObject(parent) ? parent[name] : undefined);
+  const found = claims[claim] ?? claim.split(".").reduce(child, claims);
+  return [found].flat().some((entry) => values.includes(typeof entry === "string" ? entry : JSON.stringify(entry)));
+}
+
+/** `pattern` is an address or `*@DOMAIN`. Many providers let users enter any address, so it must be verified. */
+function hasEmail({ email, email_verified: verified }: Claims, pattern: string): boolean {
+  if (typeof email !== "string" || (verified !== true && verified !== "true")) return false;
+  // ASCII only, because some other letters have an ASCII letter as their lower case.
+  const address = email.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+  return pattern.startsWith("*@") ? address.endsWith(pattern.slice(1)) : address === pattern;
+}
