@@ -19,13 +19,20 @@ export const Login = z.discriminatedUnion("kind", [
   /** The local user, signed in through the development issuer. */
   z.strictObject({ v: z.literal(1), kind: z.literal("dev") }),
   /** The user supplied an ID token from the space's identity provider. */
-  z.strictObject({ v: z.literal(1), kind: z.literal("token"), idToken: z.string(), exchange }),
+  z.strictObject({
+    v: z.literal(1),
+    kind: z.literal("token"),
+    idToken: z.string(),
+    tokenFile: z.string().optional(),
+    exchange,
+  }),
   /** The user signed in to the identity provider through this CLI. */
   z.strictObject({
     v: z.literal(1),
     kind: z.literal("provider"),
     issuer: z.string(),
     clientId: z.string(),
+    clientSecret: z.string().optional(),
     idToken: z.string(),
     /** Absent if the provider issued none or has rejected it. */
     refreshToken: z.string().optional(),

@@ -34,6 +34,7 @@ import {
   readLogin,
   idTokenTimes,
 } from "./login-file.ts";
+import { currentToken } from "./token-file.ts";
 
 /** The actor used when `--as` is omitted (§10). */
 export const OWN_ACTOR = "cli";
@@ -127,7 +128,7 @@ function requestDevToken(exchange: ExchangeAt) {
 }
 
 async function idTokenOf(location: LoginLocation, login: SignedIn): Promise<string> {
-  if (login.kind === "token") return requireUnexpired(login.idToken);
+  if (login.kind === "token") return requireUnexpired(currentToken(login));
   if (login.kind === "provider") {
     // Imported on demand, because most commands do not need the OIDC libraries.
     const { freshIdToken } = await import("../oidc/renew.ts");

@@ -1,11 +1,10 @@
 /** `cotal login`: signs in and stores the result in the state directory for later commands. */
-import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { CompactToken } from "../../shared/protocol/api/exchange-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { UsageError, argument, wholeNumber } from "../exit.ts";
 import { type SignedIn, exchangeUrl, readLogin, idTokenTimes, writeLogin } from "../auth/login-file.ts";
 import { withLoginLock } from "../auth/login-lock.ts";
+import { openTokenFile } from "../auth/token-file.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { OWN_ACTOR, exchangeAt, exchangeOnce, isOwnSpace, isUserSpace, noSignInError } from "../auth/sign-in.ts";
@@ -33,7 +32,12 @@ export function registerLogin(program: Command): void {
     .option("--issuer <url>", "identity provider URL (default: COTAL_IDP_ISSUER, or the space's provider)")
     .option("--client-id <id>", "OAuth client id (default: COTAL_IDP_CLIENT_ID, or the space's client)")
     .option("--exchange <url>", "URL of the space's token exchange (default: the local one)")
-    .option("--token-file <file>", "sign in with an existing ID token; - reads stdin")
+    .option("--token-file <file>", "sign in with the ID token in this file, which is read at each use; - reads stdin")
+    .option(
+      "--redirect-port <n>",
+      "port of the redirect URI (default: the space's, or any free port)",
+      wholeNumber("--redirect-port", 1, 65_535),
+    )
     .option(
       "--timeout <s>",
       `seconds to wait for the sign-in (default: ${WAIT_SECONDS})`,
@@ -51,7 +55,7 @@ async function signIn({ options, out, target: getTarget }: Invocation<LoginOptio
   const login =
     options.tokenFile === undefined
       ? await signInWithProvider(target, options, out, exchangeField)
-      : ({ v: 1, kind: "token", idToken: tokenFromOptions(options, options.tokenFile), ...exchangeField } as const);
+      : ({ v: 1, kind: "token", ...(await tokenFromOptions(options, options.tokenFile)), ...exchangeField } as const);
   // Store the login only after the exchange has accepted it.
   const { owner } = await exchangeOnce(target, OWN_ACTOR, asTokenLogin(login));
   await withLoginLock(target, () => Promise.resolve(writeLogin(target, login)));
@@ -109,8 +113,8 @@ async function signInWithProvider(
     const { signInAt } = await import("../oidc/sign-in.ts");
     const { device = false, timeout = WAIT_SECONDS } = options;
     const tokens = await signInAt(provider, { device, waitMs: timeout * 1000, out });
-    const { issuer, clientId } = provider;
-    return { v: 1, kind: "provider", issuer, clientId, ...tokens, ...exchangeField };
+    const { issuer, clientId, clientSecret } = provider;
+    return { v: 1, kind: "provider", issuer, clientId, clientSecret, ...tokens, ...exchangeField };
   }
   if (exchangeField.exchange === undefined && options.device !== true) return { v: 1, kind: "dev" };
   throw notExecuted(
@@ -138,28 +142,11 @@ function describeMethod(login: SignedIn): string {
   }
 }
 
-function tokenFromOptions({ device, issuer, clientId }: LoginOptions, file: string): string {
+function tokenFromOptions({ device, issuer, clientId }: LoginOptions, file: string): ReturnType<typeof openTokenFile> {
   if (device === true || issuer !== undefined || clientId !== undefined) {
     throw new UsageError("--token-file cannot be combined with --device, --issuer or --client-id", {
       next: "use either the token file or the provider options",
     });
   }
-  return readToken(file);
-}
-
-function readToken(file: string): string {
-  let text: string;
-  try {
-    text = readFileSync(file === "-" ? 0 : file, "utf8").trim();
-  } catch (cause) {
-    throw new CotalError(ErrorCode.NotFound, `cannot read the token file ${file}`, {
-      outcome: Outcome.NotExecuted,
-      next: "pass a readable file that contains one ID token",
-      cause,
-    });
-  }
-  if (CompactToken.safeParse(text).success) return text;
-  throw new UsageError("the token file does not contain an ID token", {
-    next: "use a JWT in compact form: three parts separated by dots",
-  });
+  return openTokenFile(file);
 }

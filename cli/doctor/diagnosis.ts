@@ -21,7 +21,10 @@ import { operatorCredentials, withRail } from "../connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../connection/connect.ts";
 import { readLogin } from "../auth/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
-import { exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
+import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/protocol/api/exchange-shapes.ts";
+import { fetchSignInSettings } from "../oidc/select-provider.ts";
+import { exchangeAt, exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
 import { servingFindings } from "./serving.ts";
 
@@ -190,7 +193,11 @@ async function checkOperatorCredential({ state, space: name }: Target): Promise<
 async function checkSignIn(target: Target, credentials?: Credentials): Promise<readonly Finding[]> {
   if (credentials?.kind === "user") await exchangeOnce(target, credentials.actor);
   else if (readLogin(target)?.kind !== "out") await checkLocalExchange(target);
-  return [];
+  if (!existsSync(planePaths(target.state).face(target.space))) return [];
+  const { issuer, unrestricted } = await fetchSignInSettings(exchangeAt(target, undefined));
+  if (unrestricted !== true) return [];
+  const message = `anyone with an account at ${issuer} can join this space, and read and post in its default channels`;
+  return [{ check: "sign-in policy", level: "warning", message, next: RESTRICT_SIGN_IN_ADVICE }];
 }
 
 /** Long enough for a large space. A hung provisioner is also reported by `checkProcesses`. */

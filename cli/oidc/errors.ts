@@ -1,8 +1,8 @@
 /**
  * Converts identity provider failures to `CotalError`s.
  *
- * Failures are classified by OAuth and library codes, never by message. Secrets are redacted, and causes are dropped
- * because they may contain the request. An outage is `unavailable` and can be retried; only `invalid_grant` invalidates
+ * Failures are classified by OAuth and library codes where possible. Secrets are redacted, and causes are dropped
+ * because they may contain the request. An outage is `unavailable` and can be retried; only a rejected grant invalidates
  * a sign-in.
  */
 import { ClientError, ResponseBodyError, AuthorizationResponseError } from "openid-client";
@@ -70,7 +70,10 @@ export function toProviderError(host: string, thrown: unknown, secrets: readonly
 
 /** Whether the provider has permanently rejected the refresh token or authorization code. */
 export function isInvalidGrant(thrown: unknown): boolean {
-  return thrown instanceof ResponseBodyError && thrown.error === "invalid_grant";
+  if (!(thrown instanceof ResponseBodyError)) return false;
+  // Dex has no distinct code for an expired or revoked refresh token.
+  const isDexRejection = thrown.error === "invalid_request" && /^refresh token /i.test(thrown.error_description ?? "");
+  return thrown.error === "invalid_grant" || isDexRejection;
 }
 
 export function invalidIdTokenError(host: string, reason: string): CotalError {

@@ -2,13 +2,14 @@
  * The loopback listener that receives the provider's redirect for one sign-in (RFC 8252, 7.3).
  *
  * Invariants
- * 1. It listens on an ephemeral port of 127.0.0.1 and closes when the sign-in ends.
+ * 1. It listens on 127.0.0.1 and closes when the sign-in ends.
  * 2. Requests without this sign-in's `state` are rejected with no effect, so another web page can neither complete nor
  *    abort the sign-in.
  * 3. Only the first valid callback is accepted. Its parameters are never echoed in a page.
  */
 import { timingSafeEqual } from "node:crypto";
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 
 const HOST = "127.0.0.1";
 const CALLBACK_PATH = "/callback";
@@ -23,7 +24,7 @@ export type Loopback = {
   readonly close: () => void;
 };
 
-export async function listenForCallback(state: string): Promise<Loopback> {
+export async function listenForCallback(state: string, port = 0): Promise<Loopback> {
   let resolveCallback = (_url: URL): void => undefined;
   const answer = new Promise<URL>((resolve) => {
     resolveCallback = resolve;
@@ -41,7 +42,7 @@ export async function listenForCallback(state: string): Promise<Loopback> {
   );
   server.maxConnections = MAX_CONNECTIONS;
   server.headersTimeout = REQUEST_TIMEOUT_MS;
-  await listen(server);
+  await listen(server, port);
   return {
     redirect: `http://${hostOf(server)}${CALLBACK_PATH}`,
     answer,
@@ -54,10 +55,13 @@ export async function listenForCallback(state: string): Promise<Loopback> {
   };
 }
 
-function listen(server: Server): Promise<void> {
+function listen(server: Server, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(0, HOST, () => resolve());
+    server.once("error", ({ code }: NodeJS.ErrnoException) => {
+      const message = `cannot listen for the sign-in redirect on port ${port} (${code})`;
+      reject(notExecuted(ErrorCode.FailedPrecondition, message, "free that port, or use cotal login --device"));
+    });
+    server.listen(port, HOST, () => resolve());
   });
 }
 

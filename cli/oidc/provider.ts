@@ -3,10 +3,13 @@
  *
  * Invariants
  * 1. The discovery document must name exactly the requested issuer. Its URLs are validated by `address.ts` on use.
- * 2. The CLI is a public client: it has no secret and uses PKCE (RFC 8252, 8.4).
+ * 2. The CLI is a public client: it relies on PKCE, even where the provider also requires a secret (RFC 8252, 8.4).
  * 3. Requests have a timeout, responses have a size limit, and redirects are not followed.
  */
 import * as oidc from "openid-client";
+import { fetchBounded } from "../../shared/http/fetch.ts";
+import { CotalError } from "../../shared/protocol/base/errors.ts";
+import { isObject, parseJson } from "../../shared/protocol/base/json.ts";
 import { isLoopback, issuerAddress, safeAddress } from "./address.ts";
 import { providerResponseError, issuerMismatchError, toProviderError } from "./errors.ts";
 
@@ -14,7 +17,11 @@ export type OidcProviderOptions = {
   readonly issuer: string;
   readonly clientId: string;
   /** Scopes to request. `openid` is always included. */
-  readonly scopes?: readonly string[];
+  readonly scopes?: readonly string[] | undefined;
+  readonly clientSecret?: string | undefined;
+  readonly redirectPort?: number | undefined;
+  /** The `prompt` parameter, or `omit`. */
+  readonly prompt?: string | undefined;
 };
 
 export type Provider = {
@@ -36,8 +43,9 @@ const DEFAULT_SCOPES = ["openid", OFFLINE];
 export async function discoverProvider(at: OidcProviderOptions): Promise<Provider> {
   const url = issuerAddress(at.issuer);
   const { host } = url;
+  const authentication = at.clientSecret === undefined ? oidc.None() : oidc.ClientSecretPost(at.clientSecret);
   const config = await callProvider(host, () =>
-    oidc.discovery(url, at.clientId, { token_endpoint_auth_method: "none" }, oidc.None(), {
+    oidc.discovery(url, at.clientId, {}, authentication, {
       timeout: REQUEST_SECONDS,
       [oidc.customFetch]: boundedFetch,
       // Allow http for a loopback issuer. `boundedFetch` still rejects http to other hosts.
@@ -53,9 +61,12 @@ export async function discoverProvider(at: OidcProviderOptions): Promise<Provide
   return { at, config, host, scopes, fetch: boundedFetch };
 }
 
-export function scopeParameters({ scopes }: Provider): Record<string, string> {
-  // Offline access requires `prompt=consent` (OIDC Core, 11).
-  return { scope: scopes.join(" "), ...(scopes.includes(OFFLINE) ? { prompt: "consent" } : {}) };
+export function scopeParameters({ at, config, scopes }: Provider): Record<string, string> {
+  // Offline access requires `prompt=consent` (OIDC Core, 11). Microsoft Entra does not need it, and with it blocks users
+  // who may not consent, even after an administrator has.
+  const isEntra = "cloud_instance_name" in config.serverMetadata();
+  const prompt = at.prompt ?? (scopes.includes(OFFLINE) && !isEntra ? "consent" : "omit");
+  return { scope: scopes.join(" "), ...(prompt === "omit" ? {} : { prompt }) };
 }
 
 /** Runs a provider request and converts any failure to a `CotalError` with `secrets` redacted. */
@@ -85,26 +96,18 @@ async function boundedFetch(address: string, options: RequestInit | oidc.CustomF
   const url = safeAddress(address);
   if (url === undefined) throw providerResponseError("for this space", "it contains a URL that is not https");
   const { method, headers, body, signal } = options;
-  const response = await fetch(url, {
+  const init: RequestInit = {
     ...(method === undefined ? {} : { method }),
     ...(headers === undefined ? {} : { headers }),
     ...(body === undefined ? {} : { body }),
     ...(signal === undefined ? {} : { signal }),
     redirect: "manual",
+  };
+  const response = await fetchBounded(url, init, MAX_RESPONSE_BYTES).catch((thrown: unknown) => {
+    throw thrown instanceof CotalError ? providerResponseError(url.host, "it is too large") : thrown;
   });
-  const bytes = await readBoundedBody(response, url.host);
-  const { status, statusText } = response;
-  return new Response(bytes.length === 0 ? null : bytes, { status, statusText, headers: response.headers });
-}
-
-async function readBoundedBody(response: Response, host: string): Promise<Uint8Array<ArrayBuffer>> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  const body: AsyncIterable<Uint8Array> | null = response.body;
-  for await (const chunk of body ?? []) {
-    size += chunk.length;
-    if (size > MAX_RESPONSE_BYTES) throw providerResponseError(host, "it is too large");
-    chunks.push(chunk);
-  }
-  return new Uint8Array(Buffer.concat(chunks));
+  // Google's device flow is older than RFC 8628, and calls `verification_uri` by another name.
+  const json = parseJson(await response.clone().text());
+  if (!response.ok || !isObject(json) || json["verification_url"] === undefined) return response;
+  return Response.json({ verification_uri: json["verification_url"], ...json });
 }

@@ -9,7 +9,7 @@ import { ExchangePath, SignInAnswer } from "../../shared/protocol/api/exchange-s
 import { UsageError } from "../exit.ts";
 import type { OidcProviderOptions } from "./provider.ts";
 
-export type ProviderFlags = { readonly issuer?: string; readonly clientId?: string };
+export type ProviderFlags = { readonly issuer?: string; readonly clientId?: string; readonly redirectPort?: number };
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const NOT_FOUND = 404;
@@ -22,7 +22,9 @@ export async function selectProvider(
 ): Promise<OidcProviderOptions | undefined> {
   const issuer = flags.issuer ?? nonEmpty(env["COTAL_IDP_ISSUER"]);
   const clientId = flags.clientId ?? nonEmpty(env["COTAL_IDP_CLIENT_ID"]);
-  if (issuer !== undefined && clientId !== undefined) return { issuer, clientId };
+  const { redirectPort } = flags;
+  const clientSecret = nonEmpty(env["COTAL_IDP_CLIENT_SECRET"]);
+  if (issuer !== undefined && clientId !== undefined) return { issuer, clientId, clientSecret, redirectPort };
   const advertised = await fetchSignInSettings(exchange());
   if (issuer === undefined && advertised.issuer === undefined) {
     if (clientId === undefined) return undefined;
@@ -35,13 +37,20 @@ export async function selectProvider(
   if (client === undefined) {
     throw new UsageError("no client ID is configured for this issuer", { next: "add --client-id ID" });
   }
-  const scopes = isAdvertised && advertised.scopes !== undefined ? { scopes: advertised.scopes } : {};
-  return { issuer: issuer ?? advertised.issuer ?? "", clientId: client, ...scopes };
+  const defaults = isAdvertised ? advertised : {};
+  return {
+    issuer: issuer ?? advertised.issuer ?? "",
+    clientId: client,
+    clientSecret: clientSecret ?? (client === defaults.clientId ? defaults.clientSecret : undefined),
+    redirectPort: redirectPort ?? defaults.redirectPort,
+    scopes: defaults.scopes,
+    prompt: defaults.prompt,
+  };
 }
 
 const nonEmpty = (value: string | undefined): string | undefined => (value === "" ? undefined : value);
 
-async function fetchSignInSettings(exchange: ExchangeAt): Promise<SignInAnswer> {
+export async function fetchSignInSettings(exchange: ExchangeAt): Promise<SignInAnswer> {
   const { status, retryAfter, body } = await getPublic(
     exchange,
     ExchangePath.SignIn,

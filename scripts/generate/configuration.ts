@@ -91,6 +91,12 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "provided by the space's token exchange",
     "The client ID that `cotal login` uses. Overridden by `--client-id`.",
   ],
+  [
+    "COTAL_IDP_CLIENT_SECRET",
+    "provided by the space's token exchange",
+    "That client's secret, if its provider requires one.",
+  ],
+  ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
   ["NO_COLOR", "unset", "Any value disables coloured output."],
   [
     "NODE_EXTRA_CA_CERTS",

@@ -1,16 +1,25 @@
 /** Browser and device sign-in against a real provider, with a simulated user. */
 import { request } from "node:http";
+import { text as readText } from "node:stream/consumers";
+import { ResponseBodyError } from "openid-client";
 import { SignJWT, createLocalJWKSet, importJWK } from "jose";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { findOpener } from "../../../cli/oidc/open-browser.ts";
 import { signInByBrowser } from "../../../cli/oidc/browser.ts";
 import { signInByDevice } from "../../../cli/oidc/device.ts";
+import { isInvalidGrant } from "../../../cli/oidc/errors.ts";
 import { checkIdToken } from "../../../cli/oidc/id-token.ts";
-import { type OidcProviderOptions, type Tokens, discoverProvider } from "../../../cli/oidc/provider.ts";
+import {
+  type OidcProviderOptions,
+  type Tokens,
+  discoverProvider,
+  scopeParameters,
+} from "../../../cli/oidc/provider.ts";
 import { selectProvider } from "../../../cli/oidc/select-provider.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { followPages } from "../../support/browsing.ts";
 import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";
+import { freePort } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
 const CLIENT = "cotal-cli";
@@ -80,6 +89,60 @@ const discovery = (change: (document: Record<string, unknown>) => void) => {
     return true;
   };
 };
+
+describe("differences between providers", () => {
+  test("Okta: the redirect uses the configured port", async () => {
+    const redirectPort = await freePort();
+    const login = await started(at(idp, { redirectPort }));
+    expect(login.redirect.href).toBe(`http://127.0.0.1:${redirectPort}/callback`);
+    expect((await failure(started(at(idp, { redirectPort })))).message).toContain("EADDRINUSE");
+    await answered(login);
+    expect(claimsOf((await login.ended).idToken)).toMatchObject({ sub: "alice" });
+  });
+
+  test("Entra: consent is not demanded", async () => {
+    discovery((document) => Object.assign(document, { cloud_instance_name: "x", scopes_supported: undefined }));
+    expect(scopeParameters(await discoverProvider(at()))).toEqual({ scope: "openid offline_access" });
+    expect(scopeParameters(await discoverProvider(at(idp, { prompt: "login" })))).toMatchObject({ prompt: "login" });
+  });
+
+  test("Google: the device flow sends the client secret and reads verification_url", async () => {
+    const idToken = await idp.signIn("alice");
+    const device = {
+      device_code: "d",
+      user_code: "u",
+      verification_url: "https://a.test/",
+      expires_in: 60,
+      interval: 1,
+    };
+    let secret;
+    idp.intercept = (incoming, response) => {
+      if (incoming.method !== "POST") return false;
+      void readText(incoming).then((body) => {
+        secret = new URLSearchParams(body).get("client_secret");
+        const answer =
+          incoming.url === "/token" ? { access_token: "a", token_type: "Bearer", id_token: idToken } : device;
+        return response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(answer));
+      });
+      return true;
+    };
+    const pages: string[] = [];
+    const provider = await discoverProvider(at(idp, { clientId: "cotal", clientSecret: "desktop" }));
+    expect(await signInByDevice(provider, { waitMs: 60_000, show: ({ href }) => pages.push(href) })).toEqual({
+      idToken,
+    });
+    expect([pages, secret]).toEqual([["https://a.test/"], "desktop"]);
+  });
+
+  test.each([
+    ["Refresh token is invalid or has already been claimed by another client.", true],
+    ["Refresh token expired.", true],
+    ["Missing parameter.", false],
+  ])("Dex: invalid_request with %j ends the sign-in: %s", (error_description, ends) => {
+    const cause = { error: "invalid_request", error_description };
+    expect(isInvalidGrant(new ResponseBodyError("", { cause, response: new Response() }))).toBe(ends);
+  });
+});
 
 describe("by browser", () => {
   test("requests a code with PKCE, state, nonce and a loopback redirect", async () => {

@@ -1,0 +1,34 @@
+/** Sign-in with `--token-file`. The file is read at each use, because platforms such as Kubernetes rotate it. */
+import { statSync } from "node:fs";
+import { resolve } from "node:path";
+import { readStdinText, readTextFile } from "../../shared/files/text.ts";
+import { CompactToken } from "../../shared/protocol/api/exchange-shapes.ts";
+import { UsageError } from "../exit.ts";
+import { idTokenSubject } from "./login-file.ts";
+
+type TokenSource = { readonly idToken: string; readonly tokenFile?: string | undefined };
+
+const MAX_BYTES = 64 * 1024;
+
+/** Returns the token, and the path if it can be read again. Links are not followed, because rotation replaces them. */
+export async function openTokenFile(file: string): Promise<TokenSource> {
+  const idToken = (file === "-" ? await readStdinText(MAX_BYTES) : readTextFile(file, MAX_BYTES)).trim();
+  if (!CompactToken.safeParse(idToken).success) {
+    throw new UsageError("the token file does not contain an ID token", {
+      next: "use a JWT in compact form: three parts separated by dots",
+    });
+  }
+  const isStream = /^(?:-$|\/dev\/(?:stdin|fd)|\/proc\/)/.test(file) || !statSync(file).isFile();
+  return isStream ? { idToken } : { idToken, tokenFile: resolve(file) };
+}
+
+/** Falls back to the token stored at sign-in if the file is gone or does not hold a token of the same user. */
+export function currentToken({ idToken, tokenFile }: TokenSource): string {
+  if (tokenFile === undefined) return idToken;
+  try {
+    const token = readTextFile(tokenFile, MAX_BYTES).trim();
+    return idTokenSubject(token) === idTokenSubject(idToken) ? token : idToken;
+  } catch {
+    return idToken;
+  }
+}
