@@ -2,7 +2,7 @@
 #
 #   trust, spaces   run once at each `up`, to create keys and renew credentials
 #   broker          one nats-server; deploy/cluster.yml adds two more
-#   provisioner, auth-plane, auth-edge, delivery   the daemons, each with only its own keys
+#   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
@@ -81,7 +81,7 @@ services:
       NATS_SERVER_NAME: broker
       NATS_MAX_FILE_STORE: ${COTAL_BROKER_DISK:-20GB}
       GOMEMLIMIT: 900MiB
-    networks: [plane, outside]
+    networks: [plane, outside, agents]
     ports: ["${COTAL_BROKER_PUBLISH:-127.0.0.1:4222}:4222"]
     volumes:
       - ./nats-server.conf:/etc/nats/nats-server.conf:ro
@@ -109,6 +109,7 @@ services:
       - keys-auth:/keys/auth
       - keys-delivery:/keys/delivery
       - keys-serving:/keys/serving
+      - keys-manager:/keys/manager
       - desk:/desk
     depends_on:
       broker: { condition: service_healthy }
@@ -146,7 +147,7 @@ services:
       COTAL_AUTH_PUBLIC_TLS_CERT: ${COTAL_AUTH_PUBLIC_TLS_CERT:-}
       COTAL_AUTH_PUBLIC_TLS_KEY: ${COTAL_AUTH_PUBLIC_TLS_KEY:-}
       COTAL_AUTH_CLIENT_SERVERS: ${COTAL_AUTH_CLIENT_SERVERS:-}
-    networks: [plane, outside]
+    networks: [plane, outside, agents]
     # Each instance takes the next port of a range. The loopback exchange must stay on 127.0.0.1.
     ports:
       - "127.0.0.1:${COTAL_FACE_PORTS:-7480-7489}:7480"
@@ -180,6 +181,20 @@ services:
     volumes: ["keys-serving:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 
+  manager:
+    <<: *daemon
+    command: [node, --max-semi-space-size=4, services/manager/main.ts]
+    environment:
+      <<: *space
+      COTAL_MANAGER_KEYS: /keys/{space}
+      COTAL_MANAGER_DATA: /managed/{space}
+      # Not in the workspace, where agents could write them.
+      COTAL_MANAGER_PERSONAS: /managed/personas
+    # Agents run in this container. They reach the broker, the exchange and the outside, but no other daemon.
+    networks: [agents]
+    volumes: ["keys-manager:/keys:ro,nocopy", "managed:/managed", "workspace:/workspace"]
+    deploy: { resources: { limits: { cpus: "2", memory: 4g } } }
+
   prometheus:
     image: prom/prometheus:latest
     command:
@@ -191,7 +206,7 @@ services:
     security_opt: ["no-new-privileges:true"]
     logging: *logging
     restart: unless-stopped
-    networks: [plane, outside]
+    networks: [plane, outside, agents]
     ports: ["${COTAL_PROMETHEUS_PUBLISH:-127.0.0.1:9090}:9090"]
     volumes:
       - ./deploy/prometheus.yml:/etc/prometheus/prometheus.yml:ro
@@ -220,6 +235,7 @@ services:
 networks:
   plane: { internal: true }
   outside: {}
+  agents: {}
 
 volumes:
   state:
@@ -229,5 +245,8 @@ volumes:
   keys-auth:
   keys-delivery:
   keys-serving:
+  keys-manager:
+  managed:
+  workspace:
   desk:
   prometheus:

@@ -33,6 +33,38 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/doctor.ts")).registerDoctor,
     },
   ],
+  "Run a team of agents": [
+    {
+      name: "spawn",
+      summary: "Start an agent from a persona",
+      load: async () => (await import("./commands/spawn.ts")).registerSpawn,
+    },
+    {
+      name: "ps",
+      summary: "List your agents",
+      load: async () => (await import("./commands/agent.ts")).registerPs,
+    },
+    {
+      name: "logs",
+      summary: "Print an agent's log",
+      load: async () => (await import("./commands/agent.ts")).registerLogs,
+    },
+    {
+      name: "agent",
+      summary: "Interrupt, pause, resume or restart an agent",
+      load: async () => (await import("./commands/agent.ts")).registerAgent,
+    },
+    {
+      name: "despawn",
+      summary: "Stop an agent for good",
+      load: async () => (await import("./commands/spawn.ts")).registerDespawn,
+    },
+    {
+      name: "persona",
+      summary: "List, add or remove personas",
+      load: async () => (await import("./commands/persona.ts")).registerPersona,
+    },
+  ],
   "Connect AI agents": [
     {
       name: "mcp",

@@ -48,6 +48,10 @@ services:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }
 
+  # One replica, because each manager needs its own data volume.
+  manager:
+    environment: { COTAL_SERVERS: *servers }
+
   delivery:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }

@@ -13,6 +13,8 @@ scrape_configs:
     dns_sd_configs: [{ names: [auth-plane], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: auth-edge
     dns_sd_configs: [{ names: [auth-edge], type: A, port: 9464, refresh_interval: 10s }]
+  - job_name: manager
+    dns_sd_configs: [{ names: [manager], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: delivery
     dns_sd_configs: [{ names: [delivery], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: serving

@@ -25,6 +25,7 @@ tests:
       - { series: 'up{job="auth-plane", instance="a"}', values: "1x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="manager", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 45s
         alertname: CotalDaemonMissing
@@ -41,6 +42,7 @@ tests:
       - { series: 'up{job="auth-edge", instance="a"}', values: "0x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="manager", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing
@@ -285,6 +287,31 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
             exp_annotations: { summary: "Cannot list all connections to main, so revocations cannot complete" }
+
+  - name: CotalAgentEscalated
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_agents_ended_total{space="main", state="escalated"}', values: "0 0 1x4" }
+      - { series: 'cotal_manager_agents_ended_total{space="lab", state="stopped"}', values: "0 0 1x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalAgentEscalated
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: "An agent in main was retired after repeated crashes" }
+
+  - name: CotalManagersFull
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_free_slots{space="main", instance="a"}', values: "0x48" }
+      - { series: 'cotal_manager_free_slots{space="lab", instance="a"}', values: "0x48" }
+      - { series: 'cotal_manager_free_slots{space="lab", instance="b"}', values: "1x48" }
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: CotalManagersFull
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: "No manager of main has room for another agent" }
 
   # Expiry two hours before and after the 7-day threshold.
   - name: CotalEvictorEnds

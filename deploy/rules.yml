@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}" }
       - alert: CotalDaemonMissing
-        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="serving"})
+        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="manager"}) or absent(up{job="serving"})
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "No {{ $labels.job }} instance is running" }
@@ -113,12 +113,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "Timers in {{ $labels.space }} cannot be scheduled or expired" }
+      - alert: CotalAgentEscalated
+        expr: sum by (space) (increase(cotal_manager_agents_ended_total{state="escalated"}[15m])) > 0
+        labels: { severity: warning }
+        annotations: { summary: "An agent in {{ $labels.space }} was retired after repeated crashes" }
+      - alert: CotalManagersFull
+        expr: sum by (space) (cotal_manager_free_slots) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "No manager of {{ $labels.space }} has room for another agent" }
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }
         annotations: { summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting" }
       - alert: CotalMemory
-        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|serving"} > 350 * 1024 * 1024
+        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit" }

@@ -11,6 +11,7 @@ import { childEnv } from "./child-env.ts";
 import type { PlaneEvent, PlaneInfo, Report } from "./events.ts";
 import { programPath } from "./program-path.ts";
 import { planePaths, prepareState } from "./state-folder.ts";
+import { userManagerSettings } from "./managed-agents.ts";
 
 export type BackgroundOptions = {
   /** Path of the state directory. */
@@ -18,6 +19,7 @@ export type BackgroundOptions = {
   readonly space: string;
   readonly port?: number | undefined;
   readonly auth?: AuthMode | undefined;
+  readonly personas?: string | undefined;
   readonly without?: readonly string[] | undefined;
 };
 
@@ -33,7 +35,7 @@ export async function startInBackground(launch: BackgroundOptions, report: Repor
   const child = spawn(process.execPath, [programPath("launcher/background-main"), JSON.stringify(launch)], {
     stdio: ["ignore", "ignore", stderrFile, "ipc"],
     detached: true,
-    env: childEnv(brokerEnv()),
+    env: childEnv({ ...brokerEnv(), ...userManagerSettings() }),
   });
   closeSync(stderrFile);
   return new Promise((resolve, reject) => {

@@ -14,6 +14,7 @@ import { type ChildRecord, type PlaneRecord, liveChildren, readPlane, removePlan
 import { terminateProcess, isAlive, signalProcess, waitForProcessExit } from "../shared/daemon/process-identity.ts";
 import { type HealthCheck, failingChecks } from "./readyz.ts";
 import { LOOPBACK, planePaths } from "./state-folder.ts";
+import { stopRemainingAgents } from "./managed-agents.ts";
 
 export type ChildStatus = {
   readonly name: string;
@@ -98,6 +99,9 @@ export async function stopPlane(state: string): Promise<boolean> {
       next: "stop it manually",
     });
   }
-  if (readPlane(state)?.startedAt === record.startedAt) removePlane(state);
+  if (readPlane(state)?.startedAt === record.startedAt) {
+    await stopRemainingAgents(state);
+    removePlane(state);
+  }
   return wasRunning || orphans.length > 0;
 }

@@ -32,6 +32,7 @@ import { LOOPBACK, knownSpaces, planePaths, prepareState, sweepState, writeSaved
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
+import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 
 export type PlaneOptions = {
   /** Path of the state directory. */
@@ -43,6 +44,8 @@ export type PlaneOptions = {
   readonly auth?: AuthMode | undefined;
   /** Optional daemons that are not started. */
   readonly without?: readonly string[] | undefined;
+  /** The manager's persona directory, as an absolute path. */
+  readonly personas?: string | undefined;
   readonly report: Report;
   /** Cancels start-up and background credential renewal. */
   readonly signal: AbortSignal;
@@ -69,7 +72,7 @@ export async function startPlane(options: PlaneOptions): Promise<Plane> {
   if (lock === undefined) throw alreadyRunningError(state);
   const children: Supervised[] = [];
   const recorder = createRecorder(state, children);
-  const stop = createStop(children, lock, recorder, options.report);
+  const stop = createStop(children, lock, recorder, options);
   const failed = new AbortController();
   const signal = AbortSignal.any([options.signal, failed.signal]);
   options.killSignal.addEventListener("abort", () => {
@@ -162,7 +165,10 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
         name,
         program: daemonProgram(name),
         log: planePaths(state).log(name),
-        env: daemonEnv(name, state, server, { auth, spaces }),
+        env: {
+          ...daemonEnv(name, state, server, { auth, spaces }),
+          ...(name === "manager" && managerEnv(state, options.personas)),
+        },
         listening: (healthPort) => recorder.health(name, healthPort),
         waiting: (why) => report({ kind: "waiting", child: name, why }),
         canIgnore: (failing) => failing.every((check) => belongsToOtherSpace(check.name, space)),
@@ -280,7 +286,7 @@ function createStop(
   children: readonly Supervised[],
   lock: Lock,
   recorder: Recorder,
-  report: Report,
+  { state, report }: PlaneOptions,
 ): () => Promise<void> {
   let stopping: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
@@ -291,7 +297,10 @@ function createStop(
     // Draining the daemons one at a time could exceed the ten-second limit.
     const daemons = children.filter(({ name }) => name !== BROKER);
     await Promise.all(daemons.map((supervised) => supervised.stop(DAEMON_DRAIN_MS + 500)));
-    await children.find(({ name }) => name === BROKER)?.stop(BROKER_GRACE_MS);
+    await Promise.all([
+      stopRemainingAgents(state),
+      children.find(({ name }) => name === BROKER)?.stop(BROKER_GRACE_MS),
+    ]);
     recorder.end();
     await lock.release();
   };

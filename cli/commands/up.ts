@@ -1,4 +1,6 @@
 /** `cotal up`: starts a local broker and services, in the foreground or background. */
+import { statSync } from "node:fs";
+import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
@@ -20,6 +22,7 @@ type UpOptions = {
   readonly auth?: AuthMode;
   readonly open?: boolean;
   readonly without?: readonly string[];
+  readonly personas?: string;
   readonly detach?: boolean;
 };
 
@@ -36,6 +39,7 @@ export function registerUp(program: Command): void {
         .env("COTAL_WITHOUT")
         .argParser(parseOptionalDaemons),
     )
+    .option("--personas <dir>", "directory of persona files (default: .cotal/agents)", parsePersonaDirectory)
     .option("--detach", "run in the background; stop with cotal down");
   handle<UpOptions>(command, up);
 }
@@ -52,6 +56,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     port: options.port,
     auth: parseAuthMode(options),
     without: options.without,
+    personas: options.personas,
   };
   const steps: PlaneEvent[] = [];
   const report = (event: PlaneEvent): void => {
@@ -75,6 +80,13 @@ function parseOptionalDaemons(list: string): string[] {
   if (invalid === undefined) return names;
   throw new UsageError(`${JSON.stringify(invalid)} is not an optional service`, {
     next: `list any of ${OPTIONAL_DAEMONS.join(", ")}`,
+  });
+}
+
+function parsePersonaDirectory(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return resolve(path);
+  throw new UsageError(`--personas: ${path} is not a directory`, {
+    next: "name the directory that has your NAME.md files",
   });
 }
 

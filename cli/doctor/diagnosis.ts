@@ -27,6 +27,7 @@ import { fetchSignInSettings } from "../oidc/select-provider.ts";
 import { exchangeAt, exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
 import { servingFindings } from "./serving.ts";
+import { managerFindings } from "./manager-findings.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -42,6 +43,7 @@ const PROCESSES: Check = { name: "daemons", run: checkProcesses };
 const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
 const SERVING: Check = { name: "serving", run: (at) => withRail(at, operatorCredentials(at), servingFindings) };
+const AGENTS: Check = { name: "agents", run: (at) => withRail(at, operatorCredentials(at), managerFindings) };
 const LIFECYCLES: Check = {
   name: "lifecycles",
   run: (at) => withRail(at, operatorCredentials(at), frozenGateFindings),
@@ -59,7 +61,7 @@ export async function diagnose(target: Target, local: boolean, credentials?: Cre
     ...(local ? [BINARY, PROCESSES] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
     ...(isUserSpace(target) ? [signIn] : []),
-    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES] : []),
+    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, AGENTS] : []),
     space,
     ...(!isOpen && credentials === undefined ? [SERVING] : []),
   ];

@@ -15,6 +15,7 @@ import { ProvisionerFile, trustPaths } from "../../shared/trust/folder.ts";
 import type { Generated } from "./generated.ts";
 import { code, table } from "./markdown.ts";
 import { servingConfig } from "../../services/serving/config.ts";
+import { managerConfig } from "../../services/manager/config.ts";
 
 export const CONFIGURATION_FILE = "docs/reference/settings.md";
 
@@ -50,6 +51,7 @@ const DAEMON_DOCS: Record<DaemonName, { config: Pick<Config<unknown>, "settings"
       [AuthFile.Bearer]: "Signing key for bearer tokens",
     },
   },
+  manager: { config: managerConfig },
   delivery: {
     config: deliveryConfig,
     files: {

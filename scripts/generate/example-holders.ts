@@ -89,6 +89,11 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     instanceId: "deliverydeliverydeliveryde",
     epoch: 1,
   },
+  supervisor: {
+    ...holder("manager", "managermanagermanagermanag"),
+    instanceId: "instanceinstanceinstancein",
+    epoch: 1,
+  },
   workflow: { ...holder("workflow", "workflowworkflowworkflowwo"), instanceId: "instanceinstanceinstancein", epoch: 1 },
   "run-journal": { ...holder("run_example", "runrunrunrunrunrunrunrunru"), runId: "example" },
   "run-pruner": holder("workflow", "workflowworkflowworkflowwo"),

@@ -10,6 +10,7 @@ const ENTRY_POINTS = {
   "cotal/endpoint": "shared/endpoint/index.ts",
   "cotal/runs": "shared/client/runs/index.ts",
   "cotal/serving": "shared/serving/index.ts",
+  "cotal/agents": "shared/client/agents/index.ts",
   "cotal/signed-in": "cli/signed-in.ts",
 };
 

@@ -14,8 +14,13 @@ import { retryWhileLeaderless, storedMessages } from "./messages.ts";
 /** Each pass reads only what was written during the previous one. */
 const MAX_PASSES = 20;
 
+/** Launch records are left out, because no spawn continues after a restore. */
+const MANAGER_KINDS: readonly unknown[] = ["epname", "personas"];
+
 const isEndpointState = (key: string): boolean =>
-  isCustomRecordKey(key) || parseRecordKey(key)?.writer === "state-writer";
+  isCustomRecordKey(key) ||
+  MANAGER_KINDS.includes(parseRecordKey(key)?.kind) ||
+  parseRecordKey(key)?.writer === "state-writer";
 
 /** Yields each row once. An update moves a row to the end of the stream, so the scan follows the end as it grows. */
 export async function* endpointStateRows(nc: NatsConnection, space: string): AsyncGenerator<StoredEntry> {

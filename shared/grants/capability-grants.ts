@@ -3,16 +3,17 @@ import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
 import type { HolderScope, Row } from "./row.ts";
 import { approvalRows } from "./state-profile.ts";
 import { runCallerRows } from "./run-grants.ts";
+import { agentLogRows, spawnerRows } from "./manager-grants.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
 const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   // Starting and managing agents.
-  [CapabilityName.Spawn]: [],
+  [CapabilityName.Spawn]: [spawnerRows],
   // Starting and managing workflow runs.
   [CapabilityName.Run]: [runCallerRows],
   // Decisions and access that are reserved for people.
-  [CapabilityName.Approve]: [approvalRows],
+  [CapabilityName.Approve]: [approvalRows, agentLogRows],
 };
 
 export function builtinCapabilityRows(scope: HolderScope, capabilities: readonly string[]): Row[] {

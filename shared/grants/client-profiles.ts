@@ -42,6 +42,7 @@ import {
 } from "./commands.ts";
 import { runOperatorRows } from "./run-grants.ts";
 import { ServingCommand } from "./serving-commands.ts";
+import { managerStatusRows } from "./manager-grants.ts";
 
 export type { HolderScope };
 
@@ -223,6 +224,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
     ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),
     ...runOperatorRows(scope),
+    ...managerStatusRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),
   ];

@@ -61,6 +61,7 @@ import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows } from "./state-profile.ts";
 import { runJournalRows, runPrunerRows, workflowRows } from "./workflow-profiles.ts";
 import { type ApplicationScope, servingCallerRows, servingRows } from "./serving-profiles.ts";
+import { supervisorRows } from "./manager-profile.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -281,6 +282,13 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Host,
     rows: deliveryReaderRows,
   }),
+  supervisor: built<ServeScope>({
+    summary: "serves the manager's commands and requests identities for its agents",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: supervisorRows,
+  }),
   workflow: built<ServeScope>({
     summary: "serves the workflow commands, stores run records and reads what runs wait for",
     accounts: [Front, Store],
@@ -352,7 +360,6 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Static,
     rows: membershipObserverRows,
   }),
-  supervisor: unbuilt("supervises managed agents"),
   teardown: unbuilt("removes a whole space"),
   issuer: unbuilt("reads the ledger for the exchange"),
   "run-admitter": unbuilt("admits one workflow run"),

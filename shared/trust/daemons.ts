@@ -55,6 +55,14 @@ const TABLE = {
     containers: ["serving"],
     issuedProfiles: ["serving", "serving-caller"],
   },
+  manager: {
+    title: "manager",
+    purpose: "starts and supervises agents",
+    modes: ["user"],
+    semiSpaceMib: 4,
+    containers: ["manager"],
+    issuedProfiles: ["supervisor"],
+  },
 } as const satisfies Record<string, DaemonSpec>;
 
 /** Also names the daemon's folder in `services/`, its actor, its key folder and its metrics. */

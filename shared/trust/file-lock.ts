@@ -60,7 +60,7 @@ export function withFileLockSync<T>({ path, waitMs, held }: LockOptions, run: ()
 }
 
 /** Returns `undefined` if the lock is already held. */
-function tryLock(path: string): Release | undefined {
+export function tryLock(path: string): Release | undefined {
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     const addon = loadAddon();

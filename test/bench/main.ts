@@ -13,6 +13,7 @@ import { idle } from "./idle.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
 import { load } from "./load.ts";
+import { manager } from "./manager.ts";
 
 const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   live,
@@ -22,6 +23,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   fanout,
   ends,
   load,
+  manager,
   cli,
 };
 

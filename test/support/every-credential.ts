@@ -125,6 +125,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "serving":
     case "delivery":
     case "delivery-reader":
+    case "supervisor":
       return daemon(profile, { ...lab, instanceId: lab.holder.uid, epoch: EPOCH });
     case "connection-evictor":
       return daemon(profile, { ...lab, spaceAccounts: [ACCOUNT] });

@@ -13,7 +13,7 @@
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { isBounded } from "../../../shared/protocol/base/canonical.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { reasonToDropRequest } from "../forged-requests.ts";
+import { reasonToDropRequest } from "../../../shared/service/forged-requests.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import {
   TAKE_QUEUE,

@@ -8,7 +8,8 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type LeaseHolder, groupLease, inspectLease } from "../../../shared/broker/leases/lease.ts";
-import { createLiveness } from "./liveness.ts";
+import { Plane } from "../../../shared/protocol/base/subjects.ts";
+import { createLiveness } from "../../../shared/service/liveness.ts";
 import { livenessStateFromLeases } from "./verdict.ts";
 
 /** One process of the service. A newer process has a higher epoch (§13.1) and may take an older one's live leases. */
@@ -58,6 +59,7 @@ export function createLivenessTracker(options: PlaneOptions): LivenessTracker {
   const liveness = createLiveness({
     nc: front,
     space,
+    plane: Plane.Delivery,
     random: randomBytes,
     verdict: async () => {
       const leases = Array.from({ length: await options.groups() }, (_, n) => groupLease(space, n));

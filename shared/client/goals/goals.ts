@@ -73,7 +73,7 @@ export function createGoals({ nc, rail, caller, name, resolve = builtinAction }:
   };
 }
 
-async function builtinAction(endpoint: string, name: string): Promise<SubmittedCommand> {
+export async function builtinAction(endpoint: string, name: string): Promise<SubmittedCommand> {
   const digests = builtinDigests(endpoint, name);
   if (digests === undefined) throw notExecuted(ErrorCode.NotFound, `${endpoint} has no built-in action ${name}`);
   return { ...digests, name, class: "journal", targeted: false, action: {} };

@@ -11,7 +11,7 @@ import type { Call } from "../rpc/caller.ts";
 import { checkArgs } from "../rpc/endpoint-client.ts";
 import { readEndpoints } from "../rpc/registry.ts";
 import { type VerifiedCommand, createResolver } from "../rpc/resolve.ts";
-import { type GoalsOptions, createGoals } from "./goals.ts";
+import { type GoalsOptions, builtinAction, createGoals } from "./goals.ts";
 import type { Goals } from "./types.ts";
 
 const DESCRIBE_TIMEOUT_MS = 3000;
@@ -21,7 +21,11 @@ export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
   let resolver: ReturnType<typeof createActionResolver> | undefined;
   const goals = createGoals({
     ...options,
-    resolve: (...args) => (resolver ??= createActionResolver(call)).resolve(...args),
+    // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
+    resolve: (endpoint, command, ...rest) =>
+      builtinAction(endpoint, command).catch(() =>
+        (resolver ??= createActionResolver(call)).resolve(endpoint, command, ...rest),
+      ),
   });
   return {
     ...goals,

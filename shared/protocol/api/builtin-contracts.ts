@@ -13,11 +13,13 @@ import { READS_CLUSTER } from "./reads-contract.ts";
 import { STATE_CLUSTER } from "./state-contract.ts";
 import { WORKFLOW_CLUSTER } from "../run/contract.ts";
 import { SERVING_CLUSTER } from "../serving/contract.ts";
+import { MANAGER_CLUSTER } from "./manager-contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER],
   [EndpointName.Auth]: [AUTH_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
+  [EndpointName.Manager]: [MANAGER_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
   [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

@@ -163,7 +163,7 @@ export type AskResult = z.infer<typeof AskResult>;
 
 /** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
 export const AGENT_FAILURE = "ai.cotal.agent.failure";
-export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy"]);
+export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy", "capacity"]);
 export type AgentFailure = z.infer<typeof AgentFailure>;
 
 export const PersonaInfo = z.object({

@@ -34,6 +34,12 @@ export function callGrant(space: string, caller: Caller, call: CallAddress): str
   ]);
 }
 
+/** Publish grant for one untargeted command, sent to any instance by its id. */
+export function anyInstanceGrant(space: string, caller: Caller, endpoint: string, command: string): string {
+  const address = [Route.Inst, endpointToken(endpoint), "*", writeToken("command", command)];
+  return joinSubject([...railPrefix(space, railOf(caller)), ...address, ...callerTokens(caller), "*"]);
+}
+
 function grantedEndpoint({ route, endpoint, command, target }: CallAddress): string {
   if (endpoint !== "*") return endpointToken(endpoint);
   const isPlainDescribe = command === DESCRIBE && route === Route.One && target === undefined;

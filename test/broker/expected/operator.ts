@@ -37,6 +37,7 @@ export function operator(who: Who): Expected[] {
         ),
         ...callsOf("serving", who, ...SERVING_COMMANDS),
         ...calls(who, "endpoint-assign"),
+        ...callsOf("manager", who, "status"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),

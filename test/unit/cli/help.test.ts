@@ -8,6 +8,7 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */
 const GROUPS: Readonly<Record<string, string>> = {
   actor: "grant list narrow retire revoke rotate",
+  agent: "interrupt pause restart resume",
   broker: "install show",
   channel: "purge set",
   endpoint: "assign",
@@ -16,11 +17,12 @@ const GROUPS: Readonly<Record<string, string>> = {
   limits: "set show",
   mcp: "config",
   serving: "cancel expire list policy publish result retire send status",
+  persona: "add list remove show",
   space: "add show",
   task: "cancel status",
 };
-/** Managed agent commands (spawn, ps, run) are not implemented. */
 const OTHERS =
+  "despawn logs ps spawn " +
   "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history join leave login logout mint " +
   "pending restore scatter send status tail trace up who whoami";

@@ -83,7 +83,7 @@ describe("A.05 container configuration", () => {
     expect(volumes.length).toBeGreaterThan(8);
     expect(volumes.filter((name) => !declared.includes(name))).toEqual([]);
     for (const list of found(/networks: \[([^\]]*)\]/g, compose)) {
-      expect(list.split(", ").filter((name) => !["plane", "outside"].includes(name))).toEqual([]);
+      expect(list.split(", ").filter((name) => !["plane", "outside", "agents"].includes(name))).toEqual([]);
     }
     for (const program of found(/((?:services|cli)\/[a-z/]+\.(?:ts|js))/g, compose)) {
       expect([program, existsSync(join(ROOT, program))]).toEqual([program, true]);
@@ -189,7 +189,7 @@ describe("alerts", () => {
 
   test("A.02 every daemon is scraped, with or without the overlay, and every alert job is a service", () => {
     const jobs = found(/job_name: ([a-z-]+)/g, textOf("deploy", "prometheus.yml"));
-    expect(jobs.toSorted()).toEqual([...DAEMONS, "prometheus"].toSorted());
+    expect(jobs.toSorted()).toEqual([...DAEMONS, "manager", "prometheus"].toSorted());
     for (const job of DAEMONS)
       expect(textOf("deploy", "prometheus.yml")).toContain(`names: [${job}], type: A, port: 9464`);
     // The overlay's file adds only the broker.

@@ -336,6 +336,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
     [
       "operator",
       [
+        "pub cotal.main.ep.one.manager.status.<me>.*",
         ...["run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
           (command) => `pub cotal.main.ep.one.workflow.${command}.<me>.*`,
         ),
@@ -666,7 +667,14 @@ describe("the daemons' profiles", () => {
       ({ row }) => row.op === "pub" && row.subject.includes(".provisioner.register."),
     );
     // A serving agent sends a request, and the provisioner checks what it may register.
-    expect(registering.map(({ name }) => name)).toEqual(["agent", "auth-server", "delivery", "workflow", "serving"]);
+    expect(registering.map(({ name }) => name)).toEqual([
+      "agent",
+      "auth-server",
+      "delivery",
+      "supervisor",
+      "workflow",
+      "serving",
+    ]);
   });
 });
 
@@ -738,7 +746,6 @@ describe("W9.10 unimplemented profiles cannot be minted", () => {
       "retirement-requester",
       "run-admitter",
       "settlement-executor",
-      "supervisor",
       "teardown",
       "transfer-reader",
     ]);

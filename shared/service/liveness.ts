@@ -1,24 +1,25 @@
 /**
- * Answers liveness probes: the requests with which clients check that the delivery service is running (§6.1).
+ * Answers liveness probes: the requests with which clients check that a service is running (§6.1).
  *
  * Invariants
  * 1. A probe is dropped and counted if its reply subject is missing or not under its own subject, or if it is a stored
  *    message that the broker was tricked into sending here (§5).
  * 2. `instance` is a random value, generated again for every subscription and after every disconnect.
  * 3. A reply contains only the service (`plane`), state and instance. A state that cannot be determined is `unknown`.
- * 4. Concurrent probes share one read of the member group leases, which starts after they arrived.
+ * 4. Concurrent probes share one read of the state, which starts after they arrived.
  */
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import pLimit from "p-limit";
-import { type RandomBytes, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { LIVE_QUEUE, Plane, isReplyUnder, spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { LivenessAnswer, ResponderState } from "../../../shared/protocol/chat/liveness.ts";
-import { reasonToDropRequest } from "../forged-requests.ts";
+import { type RandomBytes, generateNonce } from "../protocol/base/principals.ts";
+import { LIVE_QUEUE, type Plane, isReplyUnder, spaceSubjects } from "../protocol/base/subjects.ts";
+import type { LivenessAnswer, ResponderState } from "../protocol/chat/liveness.ts";
+import { reasonToDropRequest } from "./forged-requests.ts";
 
 export type LivenessOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
-  /** Reads this process's state from the lease rows. */
+  readonly plane: Plane;
+  /** Reads this process's state. */
   readonly verdict: () => Promise<ResponderState>;
   readonly onDropped: (reason: string) => void;
   readonly random: RandomBytes;
@@ -32,7 +33,7 @@ export type Liveness = {
   readonly disconnected: () => void;
 };
 
-export function createLiveness({ nc, space, verdict, onDropped, random }: LivenessOptions): Liveness {
+export function createLiveness({ nc, space, plane, verdict, onDropped, random }: LivenessOptions): Liveness {
   const subjects = spaceSubjects(space);
   let bound: { readonly subscription: Subscription; readonly instance: string } | undefined;
   const read = coalesce(async () => {
@@ -44,7 +45,7 @@ export function createLiveness({ nc, space, verdict, onDropped, random }: Livene
   });
 
   const respond = async (reply: string, instance: string): Promise<void> => {
-    const response: LivenessAnswer = { plane: Plane.Delivery, responder: await read(), instance };
+    const response: LivenessAnswer = { plane, responder: await read(), instance };
     try {
       nc.publish(reply, JSON.stringify(response));
     } catch {
@@ -73,8 +74,8 @@ export function createLiveness({ nc, space, verdict, onDropped, random }: Livene
     unbind();
     if (nc.isClosed()) return;
     const instance = generateNonce(random);
-    const subscription = nc.subscribe(subjects.liveServe(Plane.Delivery), {
-      queue: LIVE_QUEUE(Plane.Delivery),
+    const subscription = nc.subscribe(subjects.liveServe(plane), {
+      queue: LIVE_QUEUE(plane),
       callback: receive(instance),
     });
     bound = { subscription, instance };

@@ -3,7 +3,7 @@
  * reply subject. The broker adds provenance headers to such a message, which give it away.
  */
 import type { Msg } from "@nats-io/transport-node";
-import { hasProvenance } from "../../shared/protocol/base/headers.ts";
+import { hasProvenance } from "../protocol/base/headers.ts";
 
 /** Returns why the message must be dropped, or `undefined` for a real request. */
 export function reasonToDropRequest(message: Msg): string | undefined {

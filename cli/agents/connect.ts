@@ -1,0 +1,31 @@
+/** Opens a session for a command that works with managed agents. */
+import { agentsOf } from "../../shared/client/agents/agents.ts";
+import type { Agents } from "../../shared/client/agents/types.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { memberCredentials } from "../auth/identity.ts";
+import { withSession } from "../connection/session.ts";
+import { Exit } from "../exit.ts";
+import type { Output } from "../output/output.ts";
+import type { Invocation } from "../program.ts";
+
+export async function withAgents<T>(invocation: Invocation<object>, run: (agents: Agents) => Promise<T>): Promise<T> {
+  const { options, out } = invocation;
+  const target = invocation.target();
+  if (target.auth !== undefined && target.auth !== "user") {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `managed agents need the auth mode user, but this space uses ${target.auth}`,
+      "start another space with cotal up --state DIR, or connect an agent yourself with cotal mcp",
+    );
+  }
+  const credentials = await memberCredentials(target, options, out);
+  return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(agentsOf(session)));
+}
+
+/** Warns about each manager that is missing from a listing, and returns the command's exit code. */
+export function reportUnreachable(out: Output, managers: readonly string[]): Exit {
+  for (const manager of managers) {
+    out.notice({ kind: "unreachable", manager }, `Manager ${manager} did not answer, so this list may be incomplete.`);
+  }
+  return managers.length === 0 ? Exit.Done : Exit.Refused;
+}

@@ -1,0 +1,67 @@
+/** `cotal spawn` and `cotal despawn`: start a managed agent, and end it for good. */
+import type { Command } from "commander";
+import type { DespawnArgs, SpawnArgs } from "../../shared/protocol/api/manager-shapes.ts";
+import { withAgents } from "../agents/connect.ts";
+import { agentItem } from "../agents/format.ts";
+import { parseCommaList } from "../exit.ts";
+import { patternArgument } from "../messaging/channel-names.ts";
+import { examples } from "../output/help.ts";
+import { oneLine } from "../output/text.ts";
+import { type Invocation, handle } from "../program.ts";
+
+type SpawnOptions = Omit<SpawnArgs, "persona"> & { readonly id?: string };
+type DespawnOptions = Omit<DespawnArgs, "agent">;
+
+export function registerSpawn(program: Command): void {
+  const command = program
+    .command("spawn <persona>")
+    .description("Start an agent from a persona, and wait until it can receive messages.")
+    .addHelpText("after", examples("spawn reviewer", "spawn coder --name fixer --worktree fix-login"))
+    .option("--name <name>", "the agent's name (default: the persona's, numbered if it is taken)")
+    .option("--role <role>", "override the persona's role")
+    .option("--model <model>", "override the persona's model")
+    .option("--variant <variant>", "override the persona's model variant")
+    .option("--join <channels>", "more channels to read and post in, separated by commas", parseCommaList)
+    .option("--worktree <name>", "work in a separate Git worktree, on the branch cotal/NAME")
+    .option("--on <instance>", "the manager to run on (default: the one with the most free capacity)")
+    .option("--id <key>", "idempotency key: repeating the command with the same key starts no second agent");
+  handle<SpawnOptions>(command, spawn);
+}
+
+async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promise<void> {
+  const { options, out } = invocation;
+  const { name, role, model, variant, worktree, on, id } = options;
+  const join = options.join?.map((channel) => patternArgument(out, channel));
+  const args = { persona, name, role, model, variant, join, worktree, on };
+  const agent = await withAgents(invocation, async (agents) => {
+    // This also fails at once if no manager is running, whereas a spawn would be stored and wait for one.
+    const { personas } = await agents.personas(persona);
+    out.note(...personas.flatMap(({ warnings }) => warnings).map((warning) => `Warning: ${oneLine(warning)}`));
+    return agents.spawn(args, id === undefined ? {} : { goalId: id });
+  });
+  out.item(agentItem(agent), `Started ${agent.name} (${oneLine(agent.agent)}).`);
+  if (agent.detail !== undefined) out.note(oneLine(agent.detail));
+  out.note(`Message it with: cotal dm ${agent.name} 'hello'`);
+}
+
+export function registerDespawn(program: Command): void {
+  const command = program
+    .command("despawn <agents...>")
+    .description("Stop agents for good and free their names. Branches and uncommitted work are kept.")
+    .option("--reason <text>", "recorded, and shown by cotal ps --all")
+    .option("--force", "revoke the agent and free its name even if its manager does not answer");
+  handle<DespawnOptions>(command, despawn);
+}
+
+async function despawn(invocation: Invocation<DespawnOptions>, ...names: string[]): Promise<void> {
+  const { options, out } = invocation;
+  const results = await withAgents(invocation, (agents) =>
+    Promise.allSettled(
+      names.map(async (name) => {
+        const agent = await agents.despawn(name, { reason: options.reason, force: options.force });
+        out.item(agentItem(agent), `Despawned ${agent.name}.`);
+      }),
+    ),
+  );
+  for (const result of results) if (result.status === "rejected") throw result.reason;
+}

@@ -1,0 +1,37 @@
+/** What the launcher does for managed agents: configures the manager, and stops agents that the manager could not. */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { ProcessIdentity, terminateProcess } from "../shared/daemon/process-identity.ts";
+import { parseJson } from "../shared/protocol/base/json.ts";
+import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
+
+/** The launcher drops all other `COTAL_*` variables. */
+const USER_SETTINGS = ["COTAL_MANAGER_CAPACITY", "COTAL_MANAGER_WORKSPACE", "COTAL_MANAGER_PERSONAS"];
+const GRACE_MS = 3000;
+
+export function userManagerSettings(): Record<string, string> {
+  return Object.fromEntries(USER_SETTINGS.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])));
+}
+
+export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
+  return {
+    COTAL_MANAGER_DATA: planePaths(state).managed("{space}"),
+    COTAL_MANAGER_EXCHANGE: planePaths(state).face("{space}"),
+    COTAL_MANAGER_WORKSPACE: process.cwd(),
+    ...userManagerSettings(),
+    ...(personas === undefined ? {} : { COTAL_MANAGER_PERSONAS: personas }),
+  };
+}
+
+/** Agents outlive a killed manager, so a shutdown has to look for them. They return at the next start. */
+export async function stopRemainingAgents(state: string): Promise<void> {
+  const directories = knownSpaces(state)
+    .map((space) => join(planePaths(state).managed(space), "agents"))
+    .flatMap((agents) => (existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : []));
+  await Promise.all(
+    directories.map(async (directory) => {
+      const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;
+      if (runner !== undefined) await terminateProcess(runner, GRACE_MS);
+    }),
+  );
+}

@@ -1,0 +1,49 @@
+/** Settings of the manager. */
+import { type SettingValues, setting } from "../../shared/daemon/config.ts";
+import { line, wholeNumber } from "../../shared/daemon/settings.ts";
+import { defineServiceConfig } from "../../shared/service/config.ts";
+
+/** High, because requests from other managers wait for turns to end and count as one caller. */
+const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
+
+const SETTINGS = {
+  data: setting({
+    env: "COTAL_MANAGER_DATA",
+    schema: line,
+    default: "/var/lib/cotal/managed/{space}",
+    doc: "Where this manager stores its instance id and its agents' secrets and logs. Each manager needs its own.",
+    example: "/data/{space}",
+  }),
+  workspace: setting({
+    env: "COTAL_MANAGER_WORKSPACE",
+    schema: line,
+    default: "/workspace",
+    doc: "The agents' working directory. `{space}` is replaced by the space's name, as in the manager's other paths.",
+    example: "/srv/{space}",
+  }),
+  personas: setting({
+    env: "COTAL_MANAGER_PERSONAS",
+    schema: line,
+    default: ".cotal/agents",
+    doc: "The directory of persona files. A relative path starts at the workspace.",
+    example: "/etc/cotal/personas",
+  }),
+  exchange: setting({
+    env: "COTAL_MANAGER_EXCHANGE",
+    schema: line,
+    default: "http://auth-edge:7480",
+    doc: "Where agents sign in: the token exchange's URL, or the file in which the auth service records it.",
+    example: "https://auth.example.com",
+  }),
+  capacity: setting({
+    env: "COTAL_MANAGER_CAPACITY",
+    schema: wholeNumber(0, 500),
+    default: 64,
+    doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
+    example: "8",
+  }),
+};
+
+export type ManagerSettings = SettingValues<typeof SETTINGS>;
+
+export const managerConfig = defineServiceConfig("manager", DEFAULT_LIMITS, SETTINGS);

@@ -1,0 +1,34 @@
+/** Errors that several parts of the manager throw or recognise. */
+import { AGENT_FAILURE, type AgentFailure } from "../../shared/protocol/api/manager-shapes.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { isUnreachable } from "../../shared/service/wait.ts";
+import type { Failure } from "./runner/control/protocol.ts";
+
+/** A final result of a spawn, turn or ask. It is never retried, whatever its code. */
+export function agentError(reason: AgentFailure, { code, message, next }: Failure): CotalError {
+  const details = [{ kind: AGENT_FAILURE, reason }];
+  return new CotalError(code, message, next === undefined ? { details } : { next, details });
+}
+
+export const agentDownError = (name: string, why: string): CotalError =>
+  agentError("down", {
+    code: ErrorCode.FailedPrecondition,
+    message: `${name} has ended: ${why}`,
+    next: "spawn it again",
+  });
+
+export const noAgentError = (name: string): CotalError =>
+  agentError("down", {
+    code: ErrorCode.NotFound,
+    message: `no agent is named ${name}`,
+    next: "list agents with cotal ps",
+  });
+
+export const shuttingDownError = (): CotalError =>
+  notExecuted(ErrorCode.Unavailable, "the manager is shutting down", "retry when it has restarted");
+
+/** Whether another service was down or busy, so that the same request may succeed later. */
+export const isTransient = (thrown: unknown): boolean =>
+  thrown instanceof CotalError &&
+  (isUnreachable(thrown) || thrown.code === ErrorCode.ResourceExhausted) &&
+  !thrown.details.some(({ kind }) => kind === AGENT_FAILURE);

@@ -1,0 +1,58 @@
+/**
+ * The operations that one manager performs on its own agents, for itself or for another manager. They check no
+ * permissions: the manager that received the client's request has done that.
+ *
+ * Operations that wait return after `WAIT_MS` at the latest, and are safe to repeat.
+ */
+import { z } from "zod";
+import * as shape from "../../shared/protocol/api/manager-shapes.ts";
+import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
+
+export const WAIT_MS = 5000;
+
+const text = z.string();
+const Agent = z.object({ agentId: text });
+const Turn = Agent.extend({ turnId: text });
+
+const Found = Agent.extend({ info: shape.AgentInfo });
+export type Found = z.infer<typeof Found>;
+
+/** The argument and result schemas of each operation. */
+const OPERATIONS = {
+  /** Throws if this manager cannot run the persona. `hasRun` says whether it has other agents of the same run. */
+  offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean() })],
+  /** `declined` means that this manager is full, or that another one has claimed the goal. */
+  launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo])],
+  /** Finds an agent by `uid` if it is given, and otherwise by `agentId`. */
+  find: [Agent.extend({ uid: text.optional() }), Found.nullable()],
+  list: [shape.PsArgs.omit({ allOwners: true }).extend({ owner: text.optional() }), z.array(shape.AgentInfo)],
+  logs: [Agent.extend(shape.LogsArgs.omit({ agent: true }).shape), shape.LogsAnswer],
+  control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo],
+  membership: [Agent.extend(shape.MembershipArgs.omit({ agent: true }).shape), shape.AgentInfo],
+  despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo],
+  /** Returns `null` if the turn has not ended after `waitMs`. */
+  turn: [
+    Turn.extend({
+      ...shape.AskArgs.pick({ prompt: true, schema: true, attempts: true }).partial().shape,
+      from: text,
+      waitMs: z.number().max(WAIT_MS),
+    }),
+    z.union([shape.TurnResult, shape.AskResult]).nullable(),
+  ],
+  cancelTurn: [Turn, z.null()],
+  personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
+  status: [z.null(), shape.ManagerInfo],
+} as const;
+
+export type Operation = keyof typeof OPERATIONS;
+export type HostArgs<N extends Operation> = z.infer<(typeof OPERATIONS)[N][0]>;
+export type HostResult<N extends Operation> = z.infer<(typeof OPERATIONS)[N][1]>;
+export type HostApi = { readonly [N in Operation]: (args: HostArgs<N>) => Promise<HostResult<N>> | HostResult<N> };
+
+export const isOperation = (name: string): name is Operation => Object.hasOwn(OPERATIONS, name);
+
+export const parseHostArgs = <N extends Operation>(name: N, args: unknown): HostArgs<N> =>
+  OPERATIONS[name][0].parse(args) as HostArgs<N>;
+
+export const parseHostResult = <N extends Operation>(name: N, result: unknown): HostResult<N> =>
+  OPERATIONS[name][1].parse(result) as HostResult<N>;

@@ -1,0 +1,109 @@
+/**
+ * The manager's data directory.
+ *
+ * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using it
+ * - `agents/ID/agent.json`: an agent's record, next to its runner's files
+ * - `ended.json`: the most recently ended agents
+ * - `personas/`: persona files that `cotal team up` installed
+ *
+ * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.
+ */
+import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import type { Persona } from "../../../shared/agents/persona.ts";
+import type { Log } from "../../../shared/daemon/log.ts";
+import { AgentEnd, AgentInfo, AgentState, LogEntry } from "../../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import { Worktree } from "./worktrees.ts";
+
+const MAX_ENDED = 100;
+
+export const FinalState = AgentState.extract(["stopped", "failed", "escalated"]);
+export type FinalState = z.infer<typeof FinalState>;
+
+/** `code` and `next` belong to the error of a failed start. */
+const End = AgentEnd.extend({ state: FinalState, code: z.enum(ErrorCode).optional(), next: z.string().optional() });
+export type End = z.infer<typeof End>;
+
+const AgentRecord = z.object({
+  v: z.literal(1),
+  agentId: z.string(),
+  owner: z.string(),
+  name: z.string(),
+  goal: SpawnGoal,
+  spawnedAt: z.number(),
+  /** A copy with the spawn's overrides. Later changes to the persona do not affect the agent. */
+  persona: z.custom<Persona>((value) => typeof value === "object" && value !== null),
+  personaVersion: z.string(),
+  cwd: z.string(),
+  worktree: Worktree.optional(),
+  secret: z.string(),
+  secretDigest: z.string(),
+  /** Lifecycle UIDs, the current one last. Each restore of a backup adds one. */
+  uids: z.array(z.string()),
+  /** How many runners have been started. */
+  launches: z.number(),
+  hasBeenReady: z.boolean(),
+  restarts: z.number(),
+  crashes: z.array(z.object({ launch: z.number(), at: z.number() })),
+  /** The turns that count against `permits.turns`. */
+  turnIds: z.array(z.string()),
+  /** A requested restart that has not happened yet. */
+  restart: z.object({ fresh: z.boolean() }).optional(),
+  /** Once set, the agent is only ever cleaned up. */
+  end: End.optional(),
+});
+export type AgentRecord = z.infer<typeof AgentRecord>;
+
+const EndedAgent = AgentRecord.pick({ agentId: true, uids: true, goal: true }).extend({
+  end: End,
+  info: AgentInfo,
+  log: z.array(LogEntry),
+});
+export type EndedAgent = z.infer<typeof EndedAgent>;
+
+export type AgentFiles = {
+  readonly directoryOf: (agentId: string) => string;
+  /** Also true if the record is unreadable. */
+  readonly has: (agentId: string) => boolean;
+  readonly readAll: () => AgentRecord[];
+  readonly write: (record: AgentRecord) => void;
+  readonly remove: (agentId: string) => void;
+  readonly ended: () => readonly EndedAgent[];
+  readonly addEnded: (agent: EndedAgent) => void;
+};
+
+export function agentFiles(data: string, log: Log): AgentFiles {
+  const [agents, endedFile] = [join(data, "agents"), join(data, "ended.json")];
+  const recordFile = (agentId: string): string => join(agents, agentId, "agent.json");
+  const read = <T>(schema: z.ZodType<T>, file: string): T | undefined => {
+    if (!existsSync(file)) return undefined;
+    const parsed = schema.safeParse(parseJson(readFileSync(file)));
+    if (!parsed.success) log.error("Ignoring a file that cannot be parsed", { file });
+    return parsed.data;
+  };
+  mkdirSync(agents, { recursive: true, mode: 0o700 });
+  let ended = read(z.array(EndedAgent), endedFile) ?? [];
+  const files: AgentFiles = {
+    directoryOf: (agentId) => join(agents, agentId),
+    has: (agentId) => existsSync(recordFile(agentId)),
+    readAll: () =>
+      readdirSync(agents).flatMap((agentId) => {
+        // A crash interrupted creating or removing the directory.
+        if (!files.has(agentId)) files.remove(agentId);
+        return read(AgentRecord.extend({ agentId: z.literal(agentId) }), recordFile(agentId)) ?? [];
+      }),
+    write: (record) => writePrivateInSharedFolder(recordFile(record.agentId), JSON.stringify(record)),
+    remove: (agentId) => rmSync(join(agents, agentId), { recursive: true, force: true }),
+    ended: () => ended,
+    addEnded: (agent) => {
+      ended = [...ended.filter(({ agentId }) => agentId !== agent.agentId), agent].slice(-MAX_ENDED);
+      writePrivateInSharedFolder(endedFile, JSON.stringify(ended));
+    },
+  };
+  return files;
+}

@@ -1,0 +1,112 @@
+/** The state of one hosted agent. Commands change its record, and `supervisor.ts` makes the processes match it. */
+import type { AgentInfo, AgentState } from "../../../shared/protocol/api/manager-shapes.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { shuttingDownError } from "../errors.ts";
+import type { Runner } from "../runner/control/handle.ts";
+import type { RunnerStatus } from "../runner/control/protocol.ts";
+import { readStatus } from "../runner/files.ts";
+import type { AgentRecord, End } from "./agent-files.ts";
+import type { HostContext } from "./context.ts";
+
+/** A runner, and what has been observed of it. */
+export type AgentProcess = { readonly runner: Runner; isReady: boolean; exit?: RunnerStatus };
+
+export class Agent {
+  readonly context: HostContext;
+  readonly directory: string;
+  record: AgentRecord;
+  process: AgentProcess | undefined;
+  /** Why the supervisor's last step failed. */
+  problem: string | undefined;
+  /** True once the agent's processes, identity, name and files are gone. */
+  isRemoved = false;
+  readonly #waiters = new Set<() => void>();
+
+  constructor(context: HostContext, record: AgentRecord) {
+    this.context = context;
+    this.record = record;
+    this.directory = context.files.directoryOf(record.agentId);
+  }
+
+  /** The runner, if the agent can take commands now. */
+  get readyRunner(): Runner | undefined {
+    const { process, record } = this;
+    const isStopping = record.end !== undefined || record.restart !== undefined;
+    return process?.isReady === true && process.exit === undefined && !isStopping ? process.runner : undefined;
+  }
+
+  /** Stores a change. Throws once the space has closed, because another process may then own the files. */
+  save(change: Partial<AgentRecord>): void {
+    if (this.context.closing.aborted) throw shuttingDownError();
+    if (this.isRemoved) return;
+    const record = { ...this.record, ...change };
+    this.context.files.write(record);
+    this.record = record;
+    this.notify();
+  }
+
+  /** Marks the agent for removal. The first cause is kept. */
+  end(cause: Omit<End, "at">): void {
+    if (this.record.end === undefined) this.save({ end: { ...cause, at: Date.now() } });
+  }
+
+  /** Call after changing a field, to wake `until`. */
+  notify(): void {
+    for (const check of this.#waiters) check();
+  }
+
+  /** Waits for a condition. Returns false if the time is up or the space closes first. */
+  until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        clearTimeout(timer);
+        this.#waiters.delete(check);
+        resolve(condition());
+      };
+      const check = (): void => {
+        if (condition() || this.context.closing.aborted) finish();
+      };
+      const timer = setTimeout(finish, timeoutMs);
+      this.#waiters.add(check);
+      check();
+    });
+  }
+
+  info(): AgentInfo {
+    const { name, owner, goal, persona, personaVersion, restarts, spawnedAt, uids, worktree, end } = this.record;
+    const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
+    const status = runner?.status() ?? readStatus(this.directory);
+    return {
+      name,
+      owner,
+      uid: uids.at(-1),
+      state: this.#state(),
+      detail:
+        this.problem ?? (end === undefined ? (status.reason ?? status.warning ?? status.failure?.message) : undefined),
+      persona: goal.args.persona,
+      personaVersion,
+      agent: persona.agent ?? "default",
+      role: persona.role,
+      model: persona.model,
+      pid: runner && status.program?.pid,
+      runnerPid: runner?.identity.pid,
+      restarts,
+      turns: status.turns,
+      tokens: status.tokens,
+      manager: this.context.executor.instanceId,
+      spawnedBy: dotForm(goal.caller.principal),
+      spawnedAt,
+      run: goal.args.run,
+      team: goal.args.team,
+      worktree: worktree && { name: worktree.name, branch: worktree.branch, path: worktree.path },
+      ended: end && { at: end.at, by: end.by, reason: end.reason },
+    };
+  }
+
+  #state(): AgentState {
+    if (this.record.end !== undefined) return "stopping";
+    const state = this.readyRunner?.status().state;
+    if (state !== undefined && state !== "stopped") return state;
+    return this.record.hasBeenReady ? "restarting" : "starting";
+  }
+}

@@ -1,0 +1,111 @@
+/** The set of agents that this manager hosts: admits new ones, recovers stored ones, and stops them at shutdown. */
+import pLimit from "p-limit";
+import { waitAtMost } from "../../../shared/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { agentDownError, agentError } from "../errors.ts";
+import type { AgentRecord, EndedAgent } from "./agent-files.ts";
+import { Agent } from "./agent.ts";
+import { advanceLaunch, advanceName, agentIdOf, claimLaunch, claimName } from "./claims.ts";
+import type { HostContext } from "./context.ts";
+import { stopProcess } from "./processes.ts";
+import { planSpawn } from "./spawn-plan.ts";
+import { supervise } from "./supervisor.ts";
+
+export type HostedAgents = {
+  readonly all: () => Agent[];
+  readonly get: (agentId: string) => Agent | undefined;
+  readonly ended: (agentId: string) => EndedAgent | undefined;
+  /** Starts the goal's agent unless that has been done. Returns false if it is full or another manager has the goal. */
+  readonly admit: (goal: SpawnGoal) => Promise<boolean>;
+  /** Stores a record and supervises its agent. */
+  readonly add: (record: AgentRecord) => void;
+  /** Runs `task` while no agent is being admitted. */
+  readonly exclusively: <T>(task: () => Promise<T>) => Promise<T>;
+  /** Marks launches as settled once their goals have a result. */
+  readonly settleLaunches: () => Promise<void>;
+  /** Call after `closing` has aborted. Either way the agents keep their identities, for the next start. */
+  readonly close: (processes: "stop" | "keep") => Promise<void>;
+};
+
+/** The broker may already be gone at shutdown. */
+const SHUTDOWN_WRITE_MS = 1000;
+const MAX_NAME_LENGTH = 64;
+
+export function hostAgents(context: HostContext): HostedAgents {
+  const { files } = context;
+  const agents = new Map<string, Agent>();
+  const unsettled = new Map(files.ended().map(({ agentId, goal }) => [agentId, goal]));
+  const start = (agent: Agent): void => {
+    const { agentId, goal } = agent.record;
+    agents.set(agentId, agent);
+    unsettled.set(agentId, goal);
+    void supervise(agent).then(() => agent.isRemoved && agents.delete(agentId));
+  };
+  const admit = async (goal: SpawnGoal): Promise<boolean> => {
+    const agentId = agentIdOf(goal);
+    if (agents.has(agentId) || hosted.ended(agentId) !== undefined) return true;
+    if (hosted.all().length >= context.capacity) return false;
+    const record = await planSpawn(context, goal);
+    assertWorktreeFree(record, hosted.all());
+    const phase = await claimLaunch(context, goal);
+    if (phase === undefined) return false;
+    unsettled.set(agentId, goal);
+    if (phase !== "claimed") throw agentDownError(record.name, "it was removed before the spawn finished");
+    hosted.add({ ...record, name: await allocateName(context, record) });
+    return true;
+  };
+  const hosted: HostedAgents = {
+    all: () => [...agents.values()].filter(({ isRemoved }) => !isRemoved),
+    get: (agentId) => (agents.get(agentId)?.isRemoved === false ? agents.get(agentId) : undefined),
+    ended: (agentId) => files.ended().find((agent) => agent.agentId === agentId),
+    admit: (goal) => hosted.exclusively(() => admit(goal)),
+    add: (record) => {
+      const agent = new Agent(context, record);
+      agent.save({});
+      start(agent);
+    },
+    exclusively: pLimit(1),
+    settleLaunches: async () => {
+      for (const [agentId, goal] of unsettled) {
+        if (!(await context.state.hasResult(goal))) continue;
+        await advanceLaunch(context, goal, { phase: "settled" });
+        unsettled.delete(agentId);
+      }
+    },
+    close: async (processes) => void (await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)))),
+  };
+  for (const record of files.readAll()) start(new Agent(context, record));
+  return hosted;
+}
+
+async function closeAgent(agent: Agent, processes: "stop" | "keep"): Promise<void> {
+  agent.notify();
+  if (processes === "keep") return agent.process?.runner.release();
+  const preserved = advanceName(agent.context, agent.record, { state: "preserved" }).catch(() => undefined);
+  await Promise.all([stopProcess(agent, false), waitAtMost(preserved, SHUTDOWN_WRITE_MS)]);
+}
+
+/** Claims the requested name, or without one the first free name of `worker`, `worker_2` and so on. */
+async function allocateName(context: HostContext, record: AgentRecord): Promise<string> {
+  for (let number = 1; ; number += 1) {
+    const suffix = number === 1 ? "" : `_${number}`;
+    const name = record.name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix;
+    if (await claimName(context, { ...record, name })) return name;
+    if (record.goal.args.name === undefined) continue;
+    throw notExecuted(
+      ErrorCode.AlreadyExists,
+      `an agent named ${name} already exists`,
+      "choose another name, or despawn it",
+    );
+  }
+}
+
+function assertWorktreeFree({ worktree }: AgentRecord, others: readonly Agent[]): void {
+  if (worktree === undefined || others.every(({ record }) => record.worktree?.path !== worktree.path)) return;
+  throw agentError("worktree-busy", {
+    code: ErrorCode.Conflict,
+    message: `another agent is using the worktree ${worktree.name}`,
+    next: "choose another worktree, or despawn that agent",
+  });
+}

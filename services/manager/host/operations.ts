@@ -1,0 +1,137 @@
+/** Implements `host-api.ts` for the agents on this manager. */
+import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/protocol/api/manager-shapes.ts";
+import { channelPattern } from "../../../shared/protocol/base/channels.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { agentDownError, agentError } from "../errors.ts";
+import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
+import type { Runner } from "../runner/control/handle.ts";
+import { readTranscript } from "../runner/transcript.ts";
+import type { Agent } from "./agent.ts";
+import type { HostedAgents } from "./agents.ts";
+import { agentIdOf } from "./claims.ts";
+import type { HostContext } from "./context.ts";
+import { planSpawn } from "./spawn-plan.ts";
+import { cancelTurn, runTurn } from "./turns.ts";
+
+const MAX_LOG_REPLY_BYTES = 200_000;
+const HOUR_MS = 3_600_000;
+
+export function hostOperations(context: HostContext, agents: HostedAgents): HostApi {
+  const infos = (withEnded = false): AgentInfo[] => [
+    ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
+    ...agents.all().map((agent) => agent.info()),
+  ];
+  return {
+    offer: async (goal) => {
+      await planSpawn(context, goal);
+      const { run } = goal.args;
+      const hasRun = run !== undefined && agents.all().some(({ record }) => record.goal.args.run === run);
+      return { freeSlots: context.capacity - agents.all().length, hasRun };
+    },
+    launch: (goal) => launch(agents, goal),
+    find: ({ agentId, uid }) => {
+      if (uid === undefined) return find(agents, agentId);
+      const records = [...agents.all().map(({ record }) => record), ...context.files.ended()];
+      const match = records.find(({ uids }) => uids.includes(uid));
+      return match === undefined ? null : find(agents, match.agentId);
+    },
+    list: ({ owner, run, ended }) =>
+      infos(ended).filter((info) => info.owner === (owner ?? info.owner) && info.run === (run ?? info.run)),
+    logs: (args) => readLog(agents, args),
+    control: (args) => control(running(agents, args.agentId), args),
+    membership: (args) => changeMembership(running(agents, args.agentId), args),
+    despawn: async ({ agentId, by, reason }) => {
+      const agent = agents.get(agentId);
+      agent?.end({ state: "stopped", by, reason });
+      await agent?.until(() => agent.isRemoved, WAIT_MS);
+      return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
+    },
+    turn: (args) => runTurn(running(agents, args.agentId), args),
+    cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
+    personas: ({ owner, name }) => context.catalog.list(owner, name),
+    status: () => summarise(context, agents.all().length, infos(true)),
+  };
+}
+
+function find(agents: HostedAgents, agentId: string): Found | null {
+  const info = agents.get(agentId)?.info() ?? agents.ended(agentId)?.info;
+  return info === undefined ? null : { agentId, info };
+}
+
+function running(agents: HostedAgents, agentId: string): Agent {
+  const agent = agents.get(agentId);
+  return agent !== undefined && agent.record.end === undefined ? agent : throwEnded(agents, agentId);
+}
+
+function throwEnded(agents: HostedAgents, agentId: string): never {
+  const info = find(agents, agentId)?.info;
+  throw agentDownError(info?.name ?? "the agent", info?.ended?.reason ?? "its manager has no record of it");
+}
+
+/** A failed start is reported only after the cleanup, so that the caller can reuse the name at once. */
+async function launch(agents: HostedAgents, goal: SpawnGoal): Promise<HostResult<"launch">> {
+  if (!(await agents.admit(goal))) return "declined";
+  const agentId = agentIdOf(goal);
+  const agent = agents.get(agentId);
+  await agent?.until(() => agent.record.hasBeenReady || agent.isRemoved, WAIT_MS);
+  if (agent?.isRemoved === false) return agent.record.hasBeenReady ? agent.info() : "starting";
+  const ended = agents.ended(agentId);
+  if (ended?.end.code === undefined) return throwEnded(agents, agentId);
+  const { code, reason, next } = ended.end;
+  throw agentError("down", { code, message: reason, next: next ?? `read cotal logs ${ended.info.name}` });
+}
+
+async function readyRunner(agent: Agent): Promise<Runner> {
+  await agent.until(() => agent.readyRunner !== undefined, WAIT_MS);
+  if (agent.readyRunner !== undefined) return agent.readyRunner;
+  const { name, state } = agent.info();
+  throw notExecuted(ErrorCode.Unavailable, `${name} is ${state}`, "retry when cotal ps shows that it is running");
+}
+
+async function control(agent: Agent, { action, by }: HostArgs<"control">): Promise<AgentInfo> {
+  agent.context.log.info("Controlling an agent", { agent: agent.record.name, action, by });
+  if (action === "restart" || action === "restart-fresh") {
+    const { restart, restarts } = agent.record;
+    agent.save({ restart: { fresh: action === "restart-fresh" || restart?.fresh === true }, restarts: restarts + 1 });
+  } else {
+    const reason = `paused by ${by.replace(`${agent.record.owner}.`, "")}`;
+    await (await readyRunner(agent)).call(action, action === "pause" ? { reason } : {});
+  }
+  return agent.info();
+}
+
+/** The change is stored too, so that the next runner joins the same channels. */
+async function changeMembership(agent: Agent, args: HostArgs<"membership">): Promise<AgentInfo> {
+  const channel = channelPattern(args.channel);
+  await (await readyRunner(agent)).call(args.action, { channel });
+  const { persona } = agent.record;
+  const others = persona.subscribe.filter((joined) => joined !== channel);
+  agent.save({ persona: { ...persona, subscribe: args.action === "join" ? [...others, channel] : others } });
+  return agent.info();
+}
+
+function readLog(agents: HostedAgents, { agentId, after, limit }: HostArgs<"logs">): LogsAnswer {
+  const agent = agents.get(agentId);
+  const all: readonly LogEntry[] =
+    agent === undefined
+      ? (agents.ended(agentId)?.log ?? []).filter(({ seq }) => seq > (after ?? -1)).slice(-limit)
+      : readTranscript(agent.directory, after === undefined ? { limit } : { after, limit });
+  let bytes = 0;
+  const entries = all.filter(
+    (entry, index) => (bytes += Buffer.byteLength(JSON.stringify(entry))) <= MAX_LOG_REPLY_BYTES || index === 0,
+  );
+  return { entries, truncated: entries.length < all.length, ended: agent === undefined };
+}
+
+function summarise(
+  { executor, capacity, catalog }: HostContext,
+  agents: number,
+  infos: readonly AgentInfo[],
+): ManagerInfo {
+  const states: Record<string, number> = {};
+  for (const { state, ended } of infos) {
+    if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
+  }
+  return { instanceId: executor.instanceId, capacity, agents, states, brokenPersonas: catalog.countBrokenFiles() };
+}

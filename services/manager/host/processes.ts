@@ -1,0 +1,60 @@
+/** Starts, adopts and stops an agent's runner. */
+import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
+import { type Runner, adoptRunner, startRunner } from "../runner/control/handle.ts";
+import type { Agent, AgentProcess } from "./agent.ts";
+import { relayPermissionRequests } from "./approvals.ts";
+
+/** Takes over the runner that an earlier manager process started, if it is still alive. */
+export async function adoptProcess(agent: Agent): Promise<void> {
+  if (agent.process !== undefined || agent.record.launches === 0) return;
+  const runner = await adoptRunner(agent.directory);
+  if (runner === undefined) return;
+  if (agent.context.closing.aborted) return runner.release();
+  watch(agent, runner, agent.record.persona.agent === "program" && !agent.record.hasBeenReady);
+  agent.context.log.info("Adopted an agent", { agent: agent.record.name, runnerPid: runner.identity.pid });
+}
+
+export async function startProcess(agent: Agent): Promise<void> {
+  const { persona, cwd, restart, launches } = agent.record;
+  agent.save({ launches: launches + 1 });
+  const runner = await startRunner(agent.directory, { persona, cwd, access: accessOf(agent), fresh: restart?.fresh });
+  if (agent.context.closing.aborted) return runner.stop({ retire: false });
+  watch(agent, runner, persona.agent === "program");
+  if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });
+}
+
+/** Resolves once the runner and the agent's process group are gone. */
+export async function stopProcess(agent: Agent, retire: boolean): Promise<void> {
+  await agent.process?.runner.stop({ retire });
+  agent.process = undefined;
+}
+
+function accessOf({ context: { servers, space, exchange }, record }: Agent): AgentAccess {
+  const { owner, name, secret } = record;
+  const { role } = record.persona;
+  const credentials = { kind: "agent", space, owner, actor: name, secret, exchange } as const;
+  return { servers, space, name, credentials, ...(role === undefined ? {} : { role }) };
+}
+
+/** An SDK program connects by itself, so only its presence shows that it is ready. */
+function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
+  const { context, record } = agent;
+  const process: AgentProcess = { runner, isReady: false };
+  const markReady = (): void => {
+    process.isReady = true;
+    agent.notify();
+  };
+  // If the start fails, `exited` reports why.
+  const awaitRunner = (): void => void runner.ready.then(markReady, () => undefined);
+  const cancel = awaitPresence
+    ? context.onceOnline({ owner: record.owner, actor: record.name }, awaitRunner)
+    : undefined;
+  if (!awaitPresence) awaitRunner();
+  void runner.exited.then((status) => {
+    cancel?.();
+    process.exit = status;
+    agent.notify();
+  });
+  agent.process = process;
+  relayPermissionRequests(context, record, runner);
+}

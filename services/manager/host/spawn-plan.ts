@@ -1,0 +1,54 @@
+/** Turns a spawn request into an agent's record. It reserves nothing, so a rejected request leaves nothing behind. */
+import { resolve } from "node:path";
+import { type Persona, defaultAgentName } from "../../../shared/agents/persona.ts";
+import type { SpawnArgs } from "../../../shared/protocol/api/manager-shapes.ts";
+import { channelPattern } from "../../../shared/protocol/base/channels.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
+import { directoryInWorkspace } from "../personas/defined.ts";
+import { checkLaunch } from "../runner/control/handle.ts";
+import type { AgentRecord } from "./agent-files.ts";
+import { agentIdOf } from "./claims.ts";
+import type { HostContext } from "./context.ts";
+import { planWorktree } from "./worktrees.ts";
+
+/** Throws if the persona, its program or its directory is missing or invalid. */
+export async function planSpawn({ catalog, workspace }: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
+  const { args } = goal;
+  const { owner } = goal.caller.principal;
+  const loaded = await catalog.load(owner, args.persona);
+  const persona = withOverrides(loaded.persona, args);
+  const cwd = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
+  const { preset } = checkLaunch(persona, cwd);
+  return {
+    v: 1,
+    agentId: agentIdOf(goal),
+    owner,
+    name: args.name ?? defaultAgentName(persona.name),
+    goal,
+    spawnedAt: Date.now(),
+    persona: { ...persona, agent: preset },
+    personaVersion: loaded.version,
+    ...(args.worktree === undefined ? { cwd } : await planWorktree(cwd, args.worktree, args.run)),
+    ...newAgentSecret(),
+    uids: [],
+    launches: 0,
+    hasBeenReady: false,
+    restarts: 0,
+    crashes: [],
+    turnIds: [],
+  };
+}
+
+function withOverrides(persona: Persona, { role, model, variant, join = [], allow = [] }: SpawnArgs): Persona {
+  const merge = (...lists: string[][]): string[] => [...new Set(lists.flat().map((text) => channelPattern(text)))];
+  return {
+    ...persona,
+    role: role ?? persona.role,
+    model: model ?? persona.model,
+    variant: variant ?? persona.variant,
+    subscribe: merge(persona.subscribe, join),
+    allowSubscribe: merge(persona.allowSubscribe, join, allow),
+    allowPublish: merge(persona.allowPublish, join, allow),
+  };
+}

@@ -1,0 +1,191 @@
+/**
+ * Keeps one agent running until its record says that it has ended, and then removes it. Every step can be repeated, so
+ * the same loop starts a new agent, adopts one after a manager crash and finishes an interrupted despawn.
+ *
+ * Invariants
+ * 1. Only this loop starts the agent's runner, and only after the previous one is gone.
+ * 2. An outage of the broker or a daemon never ends an agent.
+ * 3. A name is released only after the agent's processes have exited and its logins are denied.
+ */
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
+import { CotalError, ErrorCode, RETRY_AFTER, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { dashForm } from "../../../shared/protocol/base/principals.ts";
+import { isUnreachable } from "../../../shared/service/wait.ts";
+import { checkLaunch, notifyRetired } from "../runner/control/handle.ts";
+import type { Failure } from "../runner/control/protocol.ts";
+import { readTranscript } from "../runner/transcript.ts";
+import type { AgentRecord, End } from "./agent-files.ts";
+import type { Agent } from "./agent.ts";
+import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
+import { adoptProcess, startProcess, stopProcess } from "./processes.ts";
+import { addCrash, restartPolicy } from "./restart-policy.ts";
+import { ensureWorktree, removeWorktreeIfClean } from "./worktrees.ts";
+
+const BACKOFF = { baseMs: 250, capMs: 60_000 };
+/** How often a running agent's identity is checked, to notice that an operator has revoked it. */
+const RECHECK_MS = 60_000;
+/** How much of an ended agent's log is kept. */
+const LOG_TAIL = { entries: 20, characters: 500 };
+const UNEXPLAINED_EXIT = { code: ErrorCode.FailedPrecondition, message: "its runner was stopped by a signal" };
+const BY_MANAGER = { by: "manager" };
+
+const credentialOf = ({ owner, name, secretDigest }: AgentRecord) => ({ owner, actor: name, secretDigest });
+
+/** Resolves when the agent has been removed or the space closes. Never rejects. */
+export async function supervise(agent: Agent): Promise<void> {
+  const { closing, log } = agent.context;
+  let failures = 0;
+  while (!closing.aborted && !agent.isRemoved) {
+    const { end, restart } = agent.record;
+    try {
+      await adoptProcess(agent);
+      if (end === undefined) await run(agent).catch((thrown: unknown) => failIfNew(agent, toCotalError(thrown)));
+      else await remove(agent, end);
+      failures = 0;
+    } catch (thrown) {
+      if (closing.aborted) return;
+      const err = toCotalError(thrown);
+      if (agent.problem !== err.message)
+        log.warn("Cannot supervise an agent; retrying", { agent: agent.record.name, err });
+      agent.problem = err.message;
+      await agent.until(
+        () => agent.record.end !== end || agent.record.restart !== restart,
+        backoffDelay(BACKOFF, failures),
+      );
+      failures += 1;
+    }
+  }
+}
+
+/** Ends an agent that could not start. One that has worked before keeps its inbox and conversation, and is retried. */
+function failIfNew(agent: Agent, error: CotalError): void {
+  if (agent.record.hasBeenReady || isUnreachable(error) || error.details.some(({ kind }) => kind === RETRY_AFTER))
+    throw error;
+  agent.end({ ...BY_MANAGER, state: "failed", reason: error.message, code: error.code, next: error.next });
+}
+
+/** Starts the agent if necessary, and returns when something changes. */
+async function run(agent: Agent): Promise<void> {
+  const { context } = agent;
+  const lifecycleUid = await confirmIdentity(agent);
+  if (lifecycleUid === undefined)
+    return agent.end({ ...BY_MANAGER, state: "stopped", reason: "its identity was revoked" });
+  if (agent.record.restart !== undefined) await stopProcess(agent, false);
+  const { goal, owner, name } = agent.record;
+  await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
+  await advanceLaunch(context, goal, {
+    phase: "launching",
+    addr: { nameToken: dashForm({ owner, actor: name }), lifecycleUid },
+  });
+  if (agent.process === undefined) await launch(agent);
+  await advanceLaunch(context, goal, { phase: "launched" });
+  await advanceName(context, agent.record, { state: "live", lifecycleUid, runtimeOwner: context.executor });
+  agent.problem = undefined;
+  await monitor(agent);
+}
+
+/** Enrols a new agent, or checks an existing one. Returns its lifecycle UID, or `undefined` if it has been revoked. */
+async function confirmIdentity(agent: Agent): Promise<string | undefined> {
+  const { context, record } = agent;
+  const previous = record.uids.at(-1);
+  const uid = await (previous === undefined ? enrol(agent) : resume(agent));
+  if (uid === undefined) return undefined;
+  if (uid !== previous) {
+    // After a restore, a surviving process still has a session of the old lifecycle.
+    await stopProcess(agent, false);
+    if (previous !== undefined) await reclaimName(context, record, uid);
+    agent.save({ uids: [...record.uids, uid] });
+  }
+  return uid;
+}
+
+async function enrol({ context, record }: Agent): Promise<string> {
+  const { allowSubscribe, allowPublish, role, capabilities = [] } = record.persona;
+  const { principal, uid } = record.goal.caller;
+  const grant = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
+  const { name: actor, secretDigest } = record;
+  return (await context.identities.enrol({ spawner: { ...principal, uid }, actor, secretDigest, ...grant })).uid;
+}
+
+async function resume({ context, record }: Agent): Promise<string | undefined> {
+  try {
+    return (await context.identities.resume(credentialOf(record))).uid;
+  } catch (thrown) {
+    if (isCode(thrown, ErrorCode.NotFound)) return undefined;
+    throw thrown;
+  }
+}
+
+async function launch(agent: Agent): Promise<void> {
+  const { launches, worktree, persona, cwd } = agent.record;
+  if (worktree !== undefined) await ensureWorktree(worktree);
+  checkLaunch(persona, cwd);
+  // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
+  if (launches > 0) await agent.context.identities.takeOver(credentialOf(agent.record));
+  if (agent.record.end === undefined) await startProcess(agent);
+}
+
+async function monitor(agent: Agent): Promise<void> {
+  const { process, context } = agent;
+  const isToldToStop = (): boolean => agent.record.end !== undefined || agent.record.restart !== undefined;
+  const isInterrupted = (): boolean => isToldToStop() || process?.exit !== undefined;
+  await agent.until(() => isInterrupted() || process?.isReady === true, RECHECK_MS);
+  if (process?.isReady === true && !agent.record.hasBeenReady) {
+    agent.save({ hasBeenReady: true });
+    context.telemetry.spawned(Date.now() - agent.record.spawnedAt);
+  }
+  if (process?.isReady === true) await agent.until(isInterrupted, RECHECK_MS);
+  if (process?.exit === undefined || context.closing.aborted) return;
+  agent.process = undefined;
+  if (!isToldToStop()) handleExit(agent, process.exit.failure ?? UNEXPLAINED_EXIT, process.isReady);
+}
+
+function handleExit(agent: Agent, { code, message, next }: Failure, wasReady: boolean): void {
+  const { context, record } = agent;
+  if (!record.hasBeenReady) return agent.end({ ...BY_MANAGER, state: "failed", reason: message, code, next });
+  // Unless it follows a crash, a failed start points to the environment, such as an API key missing after `cotal up`.
+  if (!wasReady && record.crashes.at(-1)?.launch !== record.launches - 1) throw new CotalError(code, message);
+  const policy = restartPolicy(record.persona.supervise, record.goal.args.supervise);
+  const crashes = addCrash(record.crashes, { launch: record.launches, at: Date.now() }, policy);
+  context.telemetry.crashed();
+  context.log.warn("An agent crashed", { agent: record.name, crashes: crashes.length });
+  if (crashes.length <= policy.maxRestarts) return agent.save({ crashes, restarts: record.restarts + 1 });
+  const summary =
+    crashes.length === 1 ? "restarts are disabled" : `${crashes.length} crashes in ${policy.windowMs / 1000} s`;
+  agent.end({ ...BY_MANAGER, state: "escalated", reason: `${message} (${summary})` });
+}
+
+async function remove(agent: Agent, end: End): Promise<void> {
+  const { context, record, directory } = agent;
+  const warn = (message: string) => (err: unknown) => context.log.warn(message, { agent: record.name, err });
+  const hasRunner = agent.process !== undefined && agent.process.exit === undefined;
+  await stopProcess(agent, true);
+  await advanceName(context, record, { state: "draining" });
+  if (!hasRunner && record.hasBeenReady)
+    await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
+  await context.identities.retire(credentialOf(record));
+  await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
+  if (record.worktree !== undefined)
+    await removeWorktreeIfClean(record.worktree).catch(warn("Could not remove a worktree"));
+  await advanceName(context, record, { state: "released" });
+  if (context.closing.aborted) return;
+  const { agentId, uids, goal } = record;
+  const log = readTranscript(directory, { limit: LOG_TAIL.entries }).map((entry) => ({
+    ...entry,
+    text: entry.text.slice(0, LOG_TAIL.characters),
+  }));
+  context.files.addEnded({
+    agentId,
+    uids,
+    goal,
+    end,
+    log,
+    info: { ...agent.info(), state: end.state, detail: undefined },
+  });
+  context.files.remove(agentId);
+  context.telemetry.ended(end.state);
+  context.log.info("An agent has ended", { agent: record.name, owner: record.owner, state: end.state, by: end.by });
+  agent.isRemoved = true;
+  agent.notify();
+}

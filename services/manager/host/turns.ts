@@ -1,0 +1,89 @@
+/** Passes `turn` and `ask` to an agent's runner, which stores the result under the turn's id. Enforces permits. */
+import { isCode } from "../../../shared/broker/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { agentDownError, agentError } from "../errors.ts";
+import type { HostArgs, HostResult } from "../host-api.ts";
+import type { TurnOutcome } from "../runner/control/protocol.ts";
+import type { Agent } from "./agent.ts";
+
+/** Even after a deadline, a runner gets this long to return a result that it already has. */
+const MIN_WAIT_MS = 250;
+
+export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<HostResult<"turn">> {
+  const { name, spawnedAt, goal } = agent.record;
+  const permitEndsAt = spawnedAt + (goal.args.permits?.wallClockMs ?? Infinity);
+  usePermit(agent, args.turnId, permitEndsAt);
+  const outcome = await awaitOutcome(
+    agent,
+    args,
+    Math.max(MIN_WAIT_MS, Math.min(args.waitMs, permitEndsAt - Date.now())),
+  );
+  if (agent.record.end !== undefined) throw agentDownError(name, agent.record.end.reason);
+  if (outcome !== undefined) return resultOf(name, outcome);
+  if (Date.now() < permitEndsAt) return null;
+  await cancelTurn(agent, args.turnId);
+  throw permitError(name, "time");
+}
+
+export async function cancelTurn(agent: Agent | undefined, id: string): Promise<null> {
+  if (agent?.process?.exit === undefined) await agent?.process?.runner.call("cancelTurn", { id });
+  return null;
+}
+
+function usePermit(agent: Agent, turnId: string, endsAt: number): void {
+  const { name, turnIds, goal } = agent.record;
+  const { permits } = goal.args;
+  if (permits === undefined || turnIds.includes(turnId)) return;
+  if (turnIds.length >= (permits.turns ?? Infinity)) throw permitError(name, "turns");
+  if (Date.now() >= endsAt) throw permitError(name, "time");
+  agent.save({ turnIds: [...turnIds, turnId] });
+}
+
+const permitError = (name: string, what: string): CotalError =>
+  agentError("permit", {
+    code: ErrorCode.ResourceExhausted,
+    message: `${name} has used all of its permitted ${what}`,
+    next: "spawn the agent with larger permits",
+  });
+
+/** Returns `undefined` if the turn has not ended yet, or must be repeated on the next runner. */
+async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number): Promise<TurnOutcome | undefined> {
+  const runner = agent.readyRunner;
+  const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
+  if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
+  const { turnId: id, from, prompt, schema, attempts } = args;
+  const waiting = new AbortController();
+  const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
+  try {
+    return await runner.call(
+      "turn",
+      { id, from, prompt, schema, attempts, run: agent.record.goal.args.run },
+      waiting.signal,
+    );
+  } catch (thrown) {
+    if (!waiting.signal.aborted && !isCode(thrown, ErrorCode.Unavailable)) throw thrown;
+    await stopped;
+    return undefined;
+  } finally {
+    waiting.abort();
+    agent.notify();
+  }
+}
+
+function resultOf(name: string, outcome: TurnOutcome): HostResult<"turn"> {
+  switch (outcome.status) {
+    case "answered":
+      return { value: outcome.value };
+    case "done":
+    case "blocked":
+    case "handoff":
+      return { status: outcome.status, to: outcome.to, note: outcome.note };
+    default: {
+      const message = `${name} did not complete the turn: ${outcome.note}`;
+      const [code, next] = [ErrorCode.FailedPrecondition, `read cotal logs ${name}`];
+      throw outcome.status === "unanswered"
+        ? agentError("no-answer", { code, message, next })
+        : new CotalError(code, message, { next });
+    }
+  }
+}

@@ -1,0 +1,10 @@
+/** The manager: starts agent programs from personas, and keeps them running. */
+import { runService } from "../../shared/service/run.ts";
+import { managerConfig } from "./config.ts";
+import { openSpace } from "./open-space.ts";
+import { managerTelemetry } from "./telemetry.ts";
+
+await runService("manager", managerConfig, (context) => {
+  const telemetry = managerTelemetry(context);
+  return (scope) => openSpace(scope, context.values, telemetry(scope.space));
+});

@@ -1,0 +1,81 @@
+/** Finds personas: first in the manager's files, then among the owner's definitions. Files are read at each use. */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/persona-file.ts";
+import type { Persona } from "../../../shared/agents/persona.ts";
+import { readTextFile } from "../../../shared/files/text.ts";
+import type { PersonaInfo } from "../../../shared/protocol/api/manager-shapes.ts";
+import { digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { SharedState } from "../shared-state.ts";
+import { parseDefinedPersona } from "./defined.ts";
+
+export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
+
+export type Catalog = {
+  /** Throws `not-found`, or `bad-request` with the file, line and field. */
+  readonly load: (owner: string, name: string) => Promise<LoadedPersona>;
+  readonly list: (owner: string, name?: string) => Promise<PersonaInfo[]>;
+  readonly countBrokenFiles: () => number;
+};
+
+type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; readonly read: () => string };
+
+const PERSONA_FILE = /^(?!readme\.)([\w-]{1,64})\.md$/i;
+
+/** If two `directories` have a file of the same name, the first one wins. */
+export function createCatalog(directories: readonly string[], state: Pick<SharedState, "personas">): Catalog {
+  const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
+    const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
+      name,
+      source: "defined",
+      file: `${name}.md`,
+      read: () => text,
+    }));
+    const entries = [...directories.flatMap(filesIn), ...defined].filter(({ name }) => name === (wanted ?? name));
+    return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
+  };
+  return {
+    load: async (owner, name) => {
+      const [loaded] = (await entriesOf(owner, name)).map(load);
+      if (loaded !== undefined && (loaded.persona.owner ?? owner) === owner) return loaded;
+      throw notExecuted(
+        ErrorCode.NotFound,
+        `no persona is named ${name}`,
+        `list them with cotal persona list, or create ${join(directories.at(-1) ?? "", `${name}.md`)}`,
+      );
+    },
+    list: async (owner, name) =>
+      (await entriesOf(owner, name)).flatMap((entry) => describe(entry, owner, name !== undefined) ?? []),
+    countBrokenFiles: () =>
+      directories.flatMap(filesIn).filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
+  };
+}
+
+function filesIn(directory: string): Entry[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory).flatMap((fileName) => {
+    const name = PERSONA_FILE.exec(fileName)?.[1];
+    const file = join(directory, fileName);
+    return name === undefined ? [] : { name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES) };
+  });
+}
+
+function load({ source, file, read }: Entry): LoadedPersona {
+  const text = read();
+  const { persona, warnings } = source === "file" ? parsePersona(text, file) : parseDefinedPersona(text, file);
+  return { source, version: digestOf(text), persona, warnings: [...warnings] };
+}
+
+/** Returns `undefined` if the persona is reserved for another owner. */
+function describe(entry: Entry, owner: string, withInstructions: boolean): PersonaInfo | undefined {
+  const { name, source } = entry;
+  try {
+    const { persona, ...loaded } = load(entry);
+    if ((persona.owner ?? owner) !== owner) return undefined;
+    const { agent, model, role, description, instructions } = persona;
+    return { name, ...loaded, agent, model, role, description, ...(withInstructions ? { instructions } : {}) };
+  } catch (thrown) {
+    return { name, source, version: "", warnings: [], problem: toCotalError(thrown).message };
+  }
+}

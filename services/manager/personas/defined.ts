@@ -1,0 +1,69 @@
+/** Personas that clients define. Unlike a file on the host, they must not choose what the manager executes. */
+import { realpathSync, statSync } from "node:fs";
+import { isAbsolute, relative, resolve, sep } from "node:path";
+import { type ParsedPersona, parsePersona } from "../../../shared/agents/persona-file.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { SharedState } from "../shared-state.ts";
+
+const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "capabilities", "owner"] as const;
+/** Limits per owner, whose definitions are stored in one record. */
+const MAX_PERSONAS = 100;
+const MAX_TOTAL_KIB = 512;
+
+export function parseDefinedPersona(text: string, file: string): ParsedPersona {
+  const parsed = parsePersona(text, file);
+  const { persona } = parsed;
+  const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
+  if (persona.permissions === "allow") forbidden.push("permissions: allow");
+  if (forbidden.length === 0) return parsed;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `${file}: only a persona file on the manager's host may set ${forbidden.join(", ")}`,
+    "remove these settings, or put the file in the manager's persona directory",
+  );
+}
+
+/** Stores a definition, or removes it if `text` is null. Returns whether anything changed. */
+export async function storePersona(
+  state: SharedState,
+  owner: string,
+  name: string,
+  text: string | null,
+): Promise<boolean> {
+  let changed = false;
+  await state.personas(owner).update((row) => {
+    const before = row?.personas ?? [];
+    changed = (before.find((persona) => persona.name === name)?.text ?? null) !== text;
+    if (!changed) return undefined;
+    const personas = [...before.filter((persona) => persona.name !== name), ...(text === null ? [] : [{ name, text }])];
+    if (personas.length <= MAX_PERSONAS && Buffer.byteLength(JSON.stringify(personas)) <= MAX_TOTAL_KIB * 1024) {
+      return { v: 1, personas };
+    }
+    throw notExecuted(
+      ErrorCode.ResourceExhausted,
+      `an owner may define at most ${MAX_PERSONAS} personas with ${MAX_TOTAL_KIB} KiB in total`,
+      "remove some with cotal persona remove",
+    );
+  });
+  return changed;
+}
+
+/** Resolves a directory, following links. The error does not reveal whether a path outside the workspace exists. */
+export function directoryInWorkspace(workspace: string, cwd: string): string {
+  try {
+    const path = realpathSync(resolve(workspace, cwd));
+    if (isInside(realpathSync(workspace), path) && statSync(path).isDirectory()) return path;
+  } catch {
+    // Reported below.
+  }
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `cwd ${JSON.stringify(cwd)} is not a directory in the manager's workspace`,
+    "use the relative path of an existing directory",
+  );
+}
+
+function isInside(parent: string, path: string): boolean {
+  const route = relative(parent, path);
+  return !isAbsolute(route) && route.split(sep)[0] !== "..";
+}

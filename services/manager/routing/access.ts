@@ -1,0 +1,69 @@
+/**
+ * Finds the agent that a request names, and decides whether the caller may use it. The broker has already checked that
+ * the caller has the command's capability.
+ *
+ * Invariants
+ * 1. Only an admin reaches another owner's agents. Others get the same error whether or not the agent exists.
+ * 2. A managed agent may change only the agents that it spawned, and a workflow run only those of runs.
+ * 3. `not-found` is definite. If the manager that has the name does not answer, the error is `unavailable`.
+ */
+import type { AgentRef } from "../../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { Scope } from "../../../shared/protocol/endpoint/views.ts";
+import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { isTransient, noAgentError } from "../errors.ts";
+import type { Found } from "../host-api.ts";
+import type { HostContext } from "../host/context.ts";
+import type { Fleet } from "./fleet.ts";
+
+export type RoutingContext = Pick<
+  HostContext,
+  "state" | "identities" | "executor" | "workspace" | "closing" | "log"
+> & { readonly fleet: Fleet };
+
+export async function assertAdmin({ state }: RoutingContext, caller: Caller): Promise<void> {
+  if ((await state.capabilitiesOf(caller))?.includes(Scope.Admin)) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "only an admin can access other owners' agents",
+    "ask the agent's owner",
+  );
+}
+
+export async function isManagedAgent({ state }: RoutingContext, { principal, uid }: Caller): Promise<boolean> {
+  const row = await state.name(principal.owner, principal.actor).read();
+  return row !== undefined && "lifecycleUid" in row && row.lifecycleUid === uid;
+}
+
+export async function readName(context: RoutingContext, caller: Caller, ref: AgentRef): Promise<NameRow> {
+  const { name, owner = caller.principal.owner } = ref;
+  if (owner !== caller.principal.owner) await assertAdmin(context, caller);
+  const row = await context.state.name(owner, name).read();
+  if (row === undefined) throw noAgentError(name);
+  return row;
+}
+
+export async function locate(context: RoutingContext, caller: Caller, ref: AgentRef): Promise<Found> {
+  const { manager, agentId, owner, name, state } = await readName(context, caller, ref);
+  const found = await context.fleet.call(manager, "find", { agentId, uid: ref.uid }).catch((thrown: unknown) => {
+    if (state === "released" && isTransient(thrown)) return null;
+    throw thrown;
+  });
+  // A UID can belong to any agent, so check that it is the named one.
+  if (found?.info.owner !== owner || found.info.name !== name) throw noAgentError(name);
+  return found;
+}
+
+export async function assertMayChange(context: RoutingContext, caller: Caller, agent: Found["info"]): Promise<void> {
+  if (agent.spawnedBy === dotForm(caller.principal)) return;
+  // A forked run continues with the agents of the original.
+  if (isRunActor(caller.principal.actor) ? agent.run !== undefined : !(await isManagedAgent(context, caller))) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `${caller.principal.actor} may control only the agents that it spawned`,
+    `ask the owner of ${agent.name}`,
+  );
+}

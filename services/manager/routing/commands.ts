@@ -1,0 +1,165 @@
+/** The handlers of the `manager` endpoint. They authorise the caller, then ask the managers that have the agents. */
+import { isCode } from "../../../shared/broker/errors.ts";
+import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
+import * as shape from "../../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { isTransient, noAgentError } from "../errors.ts";
+import { type Found, isOperation, parseHostArgs } from "../host-api.ts";
+import type { AgentRecord } from "../host/agent-files.ts";
+import { abandonName } from "../host/claims.ts";
+import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
+import { type RoutingContext, assertAdmin, assertMayChange, isManagedAgent, locate, readName } from "./access.ts";
+import type { Gathered } from "./fleet.ts";
+import { spawn, turn } from "./goals.ts";
+
+export function managerHandlers(context: RoutingContext): HandlerTable {
+  const { fleet } = context;
+  return handlersOf(MANAGER_CLUSTER, {
+    spawn: (args, action) => spawn(context, args, action),
+    turn: async (args, action) => shape.TurnResult.parse(await turn(context, args, action)),
+    ask: async (args, action) => shape.AskResult.parse(await turn(context, args, action)),
+    ps: (args, { caller }) => listAgents(context, caller, args),
+    inspect: async ({ agent }, { caller }) => (await locate(context, caller, agent)).info,
+    logs: async ({ agent, ...range }, { caller }) => {
+      const { agentId, info } = await locate(context, caller, agent);
+      return fleet.call(info.manager, "logs", { agentId, ...range });
+    },
+    control: async ({ agent, action }, { caller, from }) => {
+      const { agentId, info } = await locateForChange(context, caller, agent);
+      return fleet.call(info.manager, "control", { agentId, action, by: from });
+    },
+    membership: async ({ agent, ...change }, { caller }) => {
+      const { agentId, info } = await locateForChange(context, caller, agent);
+      return fleet.call(info.manager, "membership", { agentId, ...change });
+    },
+    despawn: (args, { caller }) => despawn(context, caller, args),
+    personas: ({ name }, { caller }) => listPersonas(context, caller, name),
+    "persona-set": ({ name, text }, { caller }) => setPersona(context, caller, name, text),
+    status: async () => {
+      const gathered = await fleet.gather("status", null);
+      return { managers: gathered.answers.map(({ result }) => result), unreachable: unreachable(context, gathered) };
+    },
+    models: async (_args, { caller }) => {
+      const { personas } = await listPersonas(context, caller);
+      const models = personas.flatMap(({ agent, model }) => (agent && model ? { agent, model } : []));
+      return { models: [...new Map(models.map((entry) => [JSON.stringify(entry), entry])).values()] };
+    },
+    "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace, cwd) }),
+    peer: async ({ operation, args }) => {
+      if (!isOperation(operation))
+        throw notExecuted(ErrorCode.Unimplemented, "unknown operation", "upgrade this manager");
+      return { result: await fleet.call(context.executor.instanceId, operation, parseHostArgs(operation, args)) };
+    },
+  });
+}
+
+function unreachable({ log }: RoutingContext, { failures }: Gathered<unknown>): string[] {
+  for (const { manager, error } of failures)
+    if (!isTransient(error)) log.warn("A manager's listing failed", { manager, err: error });
+  return failures.map(({ manager }) => manager);
+}
+
+async function locateForChange(context: RoutingContext, caller: Caller, ref: shape.AgentRef): Promise<Found> {
+  const found = await locate(context, caller, ref);
+  await assertMayChange(context, caller, found.info);
+  return found;
+}
+
+async function listAgents(
+  context: RoutingContext,
+  caller: Caller,
+  { allOwners, ...filter }: shape.PsArgs,
+): Promise<shape.PsAnswer> {
+  if (allOwners === true) await assertAdmin(context, caller);
+  const gathered = await context.fleet.gather(
+    "list",
+    allOwners === true ? filter : { ...filter, owner: caller.principal.owner },
+  );
+  const agents = gathered.answers.flatMap(({ result }) => result).toSorted((a, b) => a.spawnedAt - b.spawnedAt);
+  return { agents, unreachable: unreachable(context, gathered) };
+}
+
+async function despawn(context: RoutingContext, caller: Caller, args: shape.DespawnArgs): Promise<shape.AgentInfo> {
+  const cause = { by: dotForm(caller.principal), reason: args.reason ?? "despawned" };
+  try {
+    const { agentId, info } = await locateForChange(context, caller, args.agent);
+    return await context.fleet.call(info.manager, "despawn", { agentId, ...cause });
+  } catch (thrown) {
+    if (args.force !== true || !(isTransient(thrown) || isCode(thrown, ErrorCode.NotFound))) throw thrown;
+    return forceDespawn(context, caller, args.agent, { ...cause, at: Date.now() });
+  }
+}
+
+/** If the agent's manager comes back, it finds the identity revoked and stops the process. */
+async function forceDespawn(
+  context: RoutingContext,
+  caller: Caller,
+  ref: shape.AgentRef,
+  ended: shape.AgentEnd,
+): Promise<shape.AgentInfo> {
+  const row = await readName(context, caller, ref);
+  const uid = "lifecycleUid" in row ? row.lifecycleUid : undefined;
+  if (row.claimant === null || uid !== (ref.uid ?? uid)) throw noAgentError(row.name);
+  const { name, owner, manager, claimant } = row;
+  const { persona, run } = claimant.args;
+  const unknown = { personaVersion: "", agent: "", restarts: 0, turns: 0, spawnedAt: 0 };
+  const spawnedBy = dotForm(claimant.caller.principal);
+  const info: shape.AgentInfo = {
+    ...unknown,
+    name,
+    owner,
+    uid,
+    manager,
+    persona,
+    run,
+    spawnedBy,
+    state: "stopped",
+    ended,
+  };
+  await assertMayChange(context, caller, info);
+  await abandonName(context, row);
+  context.log.warn("An agent was despawned without its manager", { agent: name, owner, manager, by: ended.by });
+  return info;
+}
+
+/** An agent's children cannot sign in without it, so they end with it. */
+export async function despawnChildren({ state, fleet }: RoutingContext, parent: AgentRecord): Promise<void> {
+  if (parent.persona.capabilities === undefined) return;
+  const children = (await state.names()).filter(
+    ({ claimant }) => claimant !== null && parent.uids.includes(claimant.caller.uid),
+  );
+  const cause = { by: "manager", reason: `its parent ${parent.name} ended` };
+  await Promise.all(children.map(({ manager, agentId }) => fleet.call(manager, "despawn", { agentId, ...cause })));
+}
+
+async function listPersonas(context: RoutingContext, caller: Caller, name?: string): Promise<shape.PersonasAnswer> {
+  const gathered = await context.fleet.gather("personas", { owner: caller.principal.owner, name });
+  const all = gathered.answers.flatMap(({ result }) => result);
+  const distinct = new Map(all.map((persona) => [`${persona.name} ${persona.source} ${persona.version}`, persona]));
+  const personas = [...distinct.values()].toSorted((a, b) => a.name.localeCompare(b.name));
+  return { personas, unreachable: unreachable(context, gathered) };
+}
+
+async function setPersona(
+  context: RoutingContext,
+  caller: Caller,
+  name: string,
+  text: string | null,
+): Promise<shape.PersonaSetAnswer> {
+  // Otherwise an agent could rewrite a persona that its owner later spawns with more permissions.
+  if (await isManagedAgent(context, caller)) {
+    throw notExecuted(ErrorCode.PermissionDenied, "a managed agent cannot change personas", "ask its owner");
+  }
+  const warnings = text === null ? [] : [...parseDefinedPersona(text, `${name}.md`).warnings];
+  if ((await listPersonas(context, caller, name)).personas.some(({ source }) => source === "file")) {
+    throw notExecuted(
+      ErrorCode.Conflict,
+      `${name} is a persona file on a manager's host`,
+      "change that file, or choose another name",
+    );
+  }
+  return { changed: await storePersona(context.state, caller.principal.owner, name, text), warnings };
+}

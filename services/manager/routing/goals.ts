@@ -1,0 +1,171 @@
+/**
+ * The actions `spawn`, `turn` and `ask`. Any manager may get a goal, and another one gets it again after a crash, so
+ * these handlers keep no state: they repeat an idempotent request to the agent's manager until it has a result.
+ */
+import { pause, waitAtMost } from "../../../shared/async/wait.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
+import {
+  type AgentInfo,
+  type AskArgs,
+  SPAWN_READINESS_MS,
+  type SpawnArgs,
+  type TurnArgs,
+} from "../../../shared/protocol/api/manager-shapes.ts";
+import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import type { ActionContext } from "../../../shared/serve/handlers.ts";
+import { agentError, isTransient } from "../errors.ts";
+import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
+import { agentIdOf } from "../host/claims.ts";
+import { type RoutingContext, locate } from "./access.ts";
+
+const RETRY_MS = 250;
+/** How long a cancellation waits for the agent's manager. */
+const CANCEL_MS = 30_000;
+/** Leaves time to report that the agent is still starting before the goal times out without that detail. */
+const READINESS_MARGIN_MS = 250;
+
+/** Repeats `attempt` until it returns a value. Returns `undefined` once the deadline has passed. */
+async function poll<T>(
+  attempt: () => Promise<T | undefined>,
+  deadline: number,
+  signal: AbortSignal,
+): Promise<T | undefined> {
+  do {
+    signal.throwIfAborted();
+    try {
+      const result = await unlessAborted(attempt(), signal);
+      if (result !== undefined) return result;
+    } catch (thrown) {
+      if (!isTransient(thrown)) throw thrown;
+      await pause(RETRY_MS, signal);
+    }
+  } while (Date.now() < deadline);
+  signal.throwIfAborted();
+  return undefined;
+}
+
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error);
+    signal.addEventListener("abort", abort);
+    void work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+  });
+}
+
+export async function spawn(context: RoutingContext, args: SpawnArgs, action: ActionContext): Promise<AgentInfo> {
+  const { principal, uid } = action.caller;
+  if (args.run !== undefined && runActor(args.run) !== principal.actor) {
+    throw notExecuted(ErrorCode.PermissionDenied, "only a workflow run can spawn agents for itself", "omit run");
+  }
+  const goal: SpawnGoal = { caller: { principal, uid }, goalId: action.goalId, gen: action.seq, args };
+  const deadline = action.acceptedAt + SPAWN_READINESS_MS - READINESS_MARGIN_MS;
+  let launching: Promise<HostResult<"launch">> | undefined;
+  let isStarting = false;
+  const attempt = async (): Promise<AgentInfo | undefined> => {
+    launching = launch(context, goal);
+    const result = await waitAtMost(launching, Math.max(READINESS_MARGIN_MS, deadline - Date.now()));
+    isStarting ||= result === "starting";
+    return typeof result === "object" ? result : undefined;
+  };
+  const info = await poll(attempt, deadline, action.signal).catch(async (thrown: unknown) => {
+    if (isCode(action.signal.reason, ErrorCode.Cancelled)) {
+      // A launch that is under way may not have claimed the goal yet.
+      await launching?.catch(() => undefined);
+      await poll(() => cancelSpawn(context, goal, action.from), Date.now() + CANCEL_MS, context.closing);
+    }
+    throw thrown;
+  });
+  if (info !== undefined) return info;
+  const status = isStarting ? "is still starting" : "has not been confirmed by its manager";
+  throw new UncertainOutcome(`${args.name ?? args.persona} ${status} after ${SPAWN_READINESS_MS / 1000} s`, {
+    details: isStarting ? [{ kind: "ai.cotal.goal.entity-running" }] : [],
+    next: "check cotal ps and cotal logs before spawning it again",
+  });
+}
+
+async function launch(context: RoutingContext, goal: SpawnGoal): Promise<HostResult<"launch">> {
+  const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
+  const result = await context.fleet.call(claimedBy ?? (await chooseManager(context, goal)), "launch", goal);
+  if (result === "declined" && claimedBy !== undefined) throw noCapacityError();
+  return result;
+}
+
+async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by: string): Promise<true> {
+  const manager = (await state.launch(goal).read())?.executor.instanceId;
+  const agentId = agentIdOf(goal);
+  if (manager !== undefined && (await fleet.call(manager, "find", { agentId })) !== null) {
+    await fleet.call(manager, "despawn", { agentId, by, reason: "its spawn was cancelled" });
+  }
+  return true;
+}
+
+/** Prefers the most free capacity. A run's agents with worktrees stay together, so that they share a repository. */
+async function chooseManager({ fleet }: RoutingContext, goal: SpawnGoal): Promise<string> {
+  const { answers, failures } = await fleet.gather("offer", goal, goal.args.on);
+  const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
+  const [best] = answers
+    .filter(({ result }) => result.freeSlots > 0)
+    .toSorted((a, b) => affinity(b.result) - affinity(a.result) || b.result.freeSlots - a.result.freeSlots);
+  if (best !== undefined) return best.manager;
+  if (answers.length > 0) throw noCapacityError();
+  const errors = failures.map(({ error }) => error);
+  const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
+  if (specific !== undefined) throw specific;
+  // A manager that did not answer may have the persona, so this is not a definite `not-found`.
+  const silent = errors.find(isTransient);
+  if (silent === undefined) throw errors[0];
+  const message = `no reachable manager can start ${goal.args.persona}, and ${silent.message}`;
+  throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
+}
+
+const noCapacityError = (): CotalError =>
+  agentError("capacity", {
+    code: ErrorCode.ResourceExhausted,
+    message: "every manager that has this persona is full",
+    next: "despawn an agent, raise COTAL_MANAGER_CAPACITY, or start another manager",
+  });
+
+export async function turn(
+  context: RoutingContext,
+  args: TurnArgs | AskArgs,
+  action: ActionContext,
+): Promise<NonNullable<HostResult<"turn">>> {
+  const { agent: ref, timeoutMs = Infinity, ...request } = args;
+  const { caller, from, signal } = action;
+  const deadline = action.acceptedAt + timeoutMs;
+  const turnId = digestHex(canonicalDigest([caller.uid, action.goalId, action.seq]));
+  let pinned = ref;
+  const find = async (): Promise<Found> => {
+    const found = await locate(context, caller, pinned);
+    pinned = { ...ref, uid: found.info.uid };
+    return found;
+  };
+  const attempt = async (): Promise<NonNullable<HostResult<"turn">> | undefined> => {
+    const { agentId, info } = await find();
+    signal.throwIfAborted();
+    const waitMs = Math.min(WAIT_MS, deadline - Date.now());
+    return (await context.fleet.call(info.manager, "turn", { ...request, agentId, turnId, from, waitMs })) ?? undefined;
+  };
+  const cancel = async (): Promise<void> => {
+    const send = ({ agentId, info }: Found): Promise<null> =>
+      context.fleet.call(info.manager, "cancelTurn", { agentId, turnId });
+    await poll(() => find().then(send), Date.now() + CANCEL_MS, context.closing).catch(() => undefined);
+  };
+  const result = await action.waitFor(poll(attempt, deadline, signal)).catch(async (thrown: unknown) => {
+    // `unavailable` means that another manager continues the goal.
+    if (signal.aborted && !isCode(signal.reason, ErrorCode.Unavailable)) await cancel();
+    throw thrown;
+  });
+  if (result !== undefined) return result;
+  await cancel();
+  const message = `${ref.name} did not finish its turn within ${timeoutMs / 1000} s`;
+  throw agentError("deadline", {
+    code: ErrorCode.DeadlineExceeded,
+    message,
+    next: `read cotal logs ${ref.name}, or allow more time`,
+  });
+}

@@ -1,0 +1,55 @@
+/**
+ * Repairs names whose agent no manager has a record of. A crash can leave one just after its claim. A restore without
+ * the manager's data directory leaves all of them, and those agents are started again with new conversations.
+ */
+import { pollInterval } from "../../../shared/async/timings.ts";
+import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { HostedAgents } from "../host/agents.ts";
+import { abandonName } from "../host/claims.ts";
+import type { HostContext } from "../host/context.ts";
+import { planSpawn } from "../host/spawn-plan.ts";
+import type { Fleet } from "./fleet.ts";
+
+type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching" }>;
+
+/** How long after a restore an agent is left to its own manager, which has its conversation. */
+const GRACE_MS = pollInterval(30_000);
+
+/** Returns a function that makes one pass over the names. */
+export function orphanRepair(context: HostContext, agents: HostedAgents, fleet: Fleet): () => Promise<void> {
+  const { state, files, executor, log } = context;
+  const startedAt = performance.now();
+
+  const isRestored = async (row: RunningRow): Promise<boolean> =>
+    agents.ended(row.agentId) === undefined &&
+    (await state.capabilitiesOf({ principal: { owner: row.owner, actor: row.name }, uid: row.lifecycleUid })) ===
+      undefined;
+
+  /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
+  const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {
+    if (agents.all().length >= context.capacity) return;
+    agents.add({ ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true });
+  };
+
+  const repairOwn = async ({ owner, name }: NameRow): Promise<void> => {
+    const row = await state.name(owner, name).read();
+    if (row?.manager !== executor.instanceId || files.has(row.agentId)) return;
+    await (isRunning(row) && (await isRestored(row)) ? recreate(row) : abandonName(context, row));
+  };
+
+  const repairOther = async (row: NameRow): Promise<void> => {
+    if (performance.now() - startedAt < GRACE_MS || !isRunning(row) || !(await isRestored(row))) return;
+    const { answers } = await fleet.gather("status", null, row.manager);
+    if (answers.length === 0) await agents.exclusively(() => recreate(row));
+  };
+
+  return async () => {
+    for (const row of await state.names()) {
+      if (row.state === "released" || files.has(row.agentId) || context.closing.aborted) continue;
+      const repair = row.manager === executor.instanceId ? agents.exclusively(() => repairOwn(row)) : repairOther(row);
+      await repair.catch((err: unknown) => log.warn("Could not recover an agent", { agent: row.name, err }));
+    }
+  };
+}
+
+const isRunning = (row: NameRow): row is RunningRow => ["live", "preserved", "relaunching"].includes(row.state);

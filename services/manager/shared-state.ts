@@ -1,0 +1,84 @@
+/** The state that all managers of a space share. This is the only file of the manager that uses the store account. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { z } from "zod";
+import { readResult } from "../../shared/broker/journal/facts.ts";
+import { changeJson, readJson, unreadableRowError } from "../../shared/broker/storage/json-rows.ts";
+import { allRows } from "../../shared/broker/storage/rows.ts";
+import { createWriter } from "../../shared/broker/storage/write.ts";
+import { parseJson } from "../../shared/protocol/base/json.ts";
+import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { type Caller, EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/protocol/ledger/agent-rows.ts";
+import { parseRecordKey, recordFilter, recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
+import { AclRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { RegistrationStatus } from "../../shared/protocol/ledger/service-rows.ts";
+
+export type SharedRow<T> = {
+  readonly read: () => Promise<T | undefined>;
+  /** Applies `change` with compare-and-set, unless it returns `undefined`. Returns the row as it then is. */
+  readonly update: (change: (current: T | undefined) => T | undefined) => Promise<T | undefined>;
+};
+
+const PersonasRow = z.object({ v: z.literal(1), personas: z.array(z.object({ name: z.string(), text: z.string() })) });
+
+export type SharedState = {
+  readonly name: (owner: string, name: string) => SharedRow<NameRow>;
+  readonly names: () => Promise<NameRow[]>;
+  readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
+  readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
+  readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
+  /** The instance ids of the managers that have registered and not reported stopping. */
+  readonly managers: () => Promise<string[]>;
+  /** Returns `undefined` if the lifecycle has been retired. */
+  readonly capabilitiesOf: (caller: Caller) => Promise<readonly string[] | undefined>;
+};
+
+export function sharedState(store: NatsConnection, space: string): SharedState {
+  const { records, acl } = spaceNames(space).bucket;
+  const writer = createWriter({ nc: store });
+
+  function row<T extends object>(schema: z.ZodType<T>, key: string, bucket: string = records): SharedRow<T> {
+    const parse = (value: unknown): T | undefined => {
+      const parsed = schema.safeParse(value);
+      if (value === undefined || parsed.success) return parsed.data;
+      throw unreadableRowError(key);
+    };
+    return {
+      read: async () => parse((await readJson(store, bucket, key))?.value),
+      update: async (change) => {
+        let current: T | undefined;
+        return (
+          (await changeJson(store, writer, { bucket, key }, (value) => change((current = parse(value))))) ?? current
+        );
+      },
+    };
+  }
+
+  async function scan<T>(schema: z.ZodType<T>, filter: string): Promise<[key: string, value: T][]> {
+    const rows = new Map<string, T>();
+    for await (const { key, data } of allRows(store, records, { filter, limit: 500 })) {
+      const parsed = schema.safeParse(parseJson(data));
+      if (parsed.success) rows.set(key, parsed.data);
+    }
+    return [...rows];
+  }
+
+  return {
+    name: (owner, name) => row(NameRow, nameKey(owner, name)),
+    names: async () => (await scan(NameRow, recordFilter("epname"))).map(([, value]) => value),
+    launch: (goal) => row(LaunchRow, launchKey(goal)),
+    hasResult: async ({ caller: { principal, uid }, goalId }) =>
+      (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
+    personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
+    managers: async () => {
+      const rows = await scan(RegistrationStatus, recordFilter("svc", "status").replace("*", EndpointName.Manager));
+      return rows.flatMap(([key, { state }]) =>
+        state === "stopped" ? [] : (parseRecordKey(key)?.values.instanceId ?? []),
+      );
+    },
+    capabilitiesOf: async ({ principal, uid }) => {
+      const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
+      return grant && (grant.capabilities ?? []);
+    },
+  };
+}

@@ -1,0 +1,45 @@
+/** The manager's metrics. */
+import type { Metrics } from "../../shared/daemon/metrics.ts";
+import { type AgentInfo, AgentState } from "../../shared/protocol/api/manager-shapes.ts";
+import { FinalState } from "./host/agent-files.ts";
+
+export type Telemetry = {
+  readonly sample: (agents: readonly AgentInfo[], capacity: number) => void;
+  readonly spawned: (milliseconds: number) => void;
+  readonly crashed: () => void;
+  readonly ended: (state: FinalState) => void;
+};
+
+export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
+  const { gauge, counter, histogram, prefix } = metrics;
+  const [bySpace, byState] = [["space"], ["space", "state"]] as const;
+  const running = gauge({ name: `${prefix}hosted_agents`, help: "Agents on this manager.", labels: byState });
+  const slots = gauge({ name: `${prefix}free_slots`, help: "How many more agents fit.", labels: bySpace });
+  const crashes = counter({ name: `${prefix}agent_crashes_total`, help: "Unexpected agent exits.", labels: bySpace });
+  const ends = counter({
+    name: `${prefix}agents_ended_total`,
+    help: "Retired agents, by final state.",
+    labels: byState,
+  });
+  const spawns = histogram({
+    name: `${prefix}spawn_seconds`,
+    help: "Time from a spawn until the agent is ready.",
+    labels: bySpace,
+    buckets: [0.25, 0.5, 1, 2, 5, 10, 30, 120],
+  });
+  return (space) => {
+    // Prometheus sees no increase in a counter that first appears with the value 1.
+    for (const state of FinalState.options) ends.inc({ space, state }, 0);
+    return {
+      sample: (agents, capacity) => {
+        slots.set({ space }, Math.max(0, capacity - agents.length));
+        for (const state of AgentState.exclude(FinalState.options).options) {
+          running.set({ space, state }, agents.filter((agent) => agent.state === state).length);
+        }
+      },
+      spawned: (milliseconds) => spawns.observe({ space }, milliseconds / 1000),
+      crashed: () => crashes.inc({ space }),
+      ended: (state) => ends.inc({ space, state }),
+    };
+  };
+}

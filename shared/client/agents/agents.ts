@@ -1,0 +1,181 @@
+/** The client of the `manager` endpoint. */
+import type { z } from "zod";
+import { pollInterval } from "../../async/timings.ts";
+import { pause } from "../../async/wait.ts";
+import { isCode } from "../../broker/errors.ts";
+import * as shape from "../../protocol/api/manager-shapes.ts";
+import { digestOf } from "../../protocol/base/canonical.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
+import { EndpointName } from "../../protocol/endpoint/names.ts";
+import { retryTransient } from "../rpc/transient.ts";
+import type { Session } from "../session/types.ts";
+import type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./types.ts";
+import { MANAGER_CLUSTER } from "../../protocol/api/manager-contract.ts";
+import { addBuiltinEndpoint } from "../rpc/builtin-digests.ts";
+
+type Transport = Pick<Session, "call" | "goals">;
+type Request = <T>(command: string, args: object, answer: z.ZodType<T>) => Promise<T>;
+
+const DEADLINE_MS = 20_000;
+/** How long `despawn` and a restart wait for the agent. */
+const SETTLE_MS = 60_000;
+const POLL_MS = pollInterval(500);
+const LOG_PAGE = 1000;
+const NEVER = new AbortController().signal;
+
+/** Returns the API for managed agents, acting as the session's actor. */
+export function agentsOf(session: Transport): Agents {
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
+  const request: Request = async (command, args, answer) =>
+    answer.parse((await session.call(EndpointName.Manager, command, args, { deadlineMs: DEADLINE_MS })).data);
+  const about = async (command: string, agent: AgentAddress, args: object = {}): Promise<shape.AgentInfo> =>
+    request(command, { ...args, agent: refOf(agent) }, shape.AgentInfo);
+  const get: Agents["get"] = (agent) => about("inspect", agent);
+  const perform = async (
+    command: string,
+    args: object,
+    { goalId, signal }: AgentGoalOptions = {},
+  ): Promise<unknown> => {
+    const goal = await session.goals.submit(
+      EndpointName.Manager,
+      command,
+      args,
+      goalId === undefined ? {} : { id: goalId },
+    );
+    return goal.result(signal === undefined ? {} : { signal });
+  };
+  return {
+    spawn: async (args, options) =>
+      shape.AgentInfo.parse(await perform("spawn", checked(shape.SpawnArgs, args), options)),
+    turn: async (args, options) =>
+      shape.TurnResult.parse(await perform("turn", checked(shape.TurnArgs, args), options)),
+    ask: async (args, options) => shape.AskResult.parse(await perform("ask", checked(shape.AskArgs, args), options)),
+    cancel: async (goalId) => {
+      await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
+    },
+    list: (filter = {}) => request("ps", filter, shape.PsAnswer),
+    get,
+    control: async (agent, action) => {
+      const info = await waitWhile("restarting", await about("control", agent, { action }), get);
+      if (info.ended === undefined) return info;
+      throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} has ended: ${info.ended.reason}`, {
+        next: "spawn it again",
+      });
+    },
+    membership: (agent, action, channel) => about("membership", agent, { action, channel }),
+    despawn: async (agent, options) => waitWhile("stopping", await about("despawn", agent, options), get),
+    waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
+    logs: (agent, options = {}) => readLog(request, () => get(agent), options),
+    personas: async (name) => request("personas", checked(shape.PersonasArgs, { name }), shape.PersonasAnswer),
+    definePersona: (name, text) => setPersona(request, name, text),
+    removePersona: (name) => setPersona(request, name, null),
+    managers: () => request("status", {}, shape.StatusAnswer),
+  };
+}
+
+/** Returns why a `spawn`, `turn` or `ask` failed, if the manager gave one of the reasons that programs act on. */
+export function agentFailure(error: unknown): shape.AgentFailure | undefined {
+  const detail = toCotalError(error).details.find(({ kind }) => kind === shape.AGENT_FAILURE);
+  return shape.AgentFailure.safeParse(detail?.["reason"]).data;
+}
+
+/** Returns the `personaVersion` of an agent that is spawned from a persona file with this text. */
+export const personaVersion = (text: string): string => digestOf(text);
+
+/** Validates arguments, and drops the undefined fields that canonical JSON would reject. */
+function checked<T>(schema: z.ZodType<T>, args: T): T {
+  const parsed = schema.safeParse(args);
+  if (parsed.success) return JSON.parse(JSON.stringify(parsed.data)) as T;
+  const [issue] = parsed.error.issues;
+  throw badRequest(`invalid ${issue?.path.join(".") || "arguments"}: ${issue?.message}`);
+}
+
+function refOf(agent: AgentAddress): shape.AgentRef {
+  if (typeof agent !== "string") return checked(shape.AgentRef, agent);
+  const dot = agent.indexOf(".");
+  // The agent of the persona `code-reviewer` is named `code_reviewer`.
+  const name = agent
+    .slice(dot + 1)
+    .replace(/^@/, "")
+    .replaceAll("-", "_");
+  return checked(shape.AgentRef, dot === -1 ? { name } : { name, owner: agent.slice(0, dot) });
+}
+
+const ignoring =
+  (code: ErrorCode) =>
+  (thrown: unknown): undefined => {
+    if (isCode(thrown, code)) return undefined;
+    throw thrown;
+  };
+
+async function waitWhile(
+  state: shape.AgentState,
+  first: shape.AgentInfo,
+  get: Agents["get"],
+): Promise<shape.AgentInfo> {
+  const deadline = performance.now() + SETTLE_MS;
+  let info = first;
+  while (info.state === state && performance.now() < deadline) {
+    await pause(POLL_MS, undefined);
+    info = await retryTransient(() => get(first), NEVER, deadline - performance.now());
+  }
+  if (info.state !== state) return info;
+  throw new CotalError(
+    ErrorCode.DeadlineExceeded,
+    `${info.name} is still ${state}${info.detail ? `: ${info.detail}` : ""}`,
+    {
+      outcome: Outcome.Executed,
+      next: "the manager keeps trying; check cotal ps",
+    },
+  );
+}
+
+async function waitUntilDown(
+  get: Agents["get"],
+  agent: AgentAddress,
+  signal: AbortSignal,
+): Promise<shape.AgentEnd | undefined> {
+  let pinned = agent;
+  const read = (): Promise<shape.AgentInfo | undefined> => get(pinned).catch(ignoring(ErrorCode.NotFound));
+  while (!signal.aborted) {
+    const info = await retryTransient(read, signal);
+    if (info === undefined || info.ended !== undefined) return info?.ended;
+    pinned = info;
+    await pause(POLL_MS, signal);
+  }
+  throw notExecuted(ErrorCode.Cancelled, "the wait for the agent was cancelled");
+}
+
+async function* readLog(
+  request: Request,
+  find: () => Promise<shape.AgentInfo>,
+  options: LogOptions,
+): AsyncGenerator<shape.LogEntry> {
+  const { limit = 200, follow = false, signal = NEVER } = options;
+  const agent = refOf(await find());
+  let after: number | undefined;
+  const read = (): Promise<shape.LogsAnswer> =>
+    request("logs", { agent, after, limit: after === undefined ? limit : Math.max(limit, LOG_PAGE) }, shape.LogsAnswer);
+  while (!signal.aborted) {
+    const { entries, truncated, ended } = await (follow ? retryTransient(read, signal) : read());
+    yield* entries;
+    after = entries.at(-1)?.seq ?? after ?? 0;
+    if (truncated) continue;
+    if (ended || !follow) return;
+    await pause(POLL_MS, signal);
+  }
+}
+
+async function setPersona(request: Request, name: string, text: string | null): Promise<shape.PersonaSetAnswer> {
+  try {
+    return await request("persona-set", checked(shape.PersonaSetArgs, { name, text }), shape.PersonaSetAnswer);
+  } catch (thrown) {
+    const { code, outcome, message } = toCotalError(thrown);
+    if (outcome !== Outcome.Unknown) throw thrown;
+    throw new CotalError(code, `the persona ${name} may or may not have been changed: ${message}`, {
+      outcome,
+      next: `read it with cotal persona show ${name} before you rely on it`,
+      cause: thrown,
+    });
+  }
+}

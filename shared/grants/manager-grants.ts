@@ -1,0 +1,33 @@
+/** NATS permissions for calling the manager (§9). Its handlers further limit each caller to its owner's agents. */
+import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
+import { submitterRows } from "./journal-profiles.ts";
+import { Account, type HolderScope, type Row, pub } from "./row.ts";
+
+const ACTIONS = ["spawn", "turn", "ask"];
+export const SPAWNER_COMMANDS: readonly string[] = [
+  "ps",
+  "inspect",
+  "control",
+  "membership",
+  "despawn",
+  "personas",
+  "persona-set",
+  "status",
+  "models",
+  "resolve-cwd",
+];
+
+const callRows = ({ space, holder }: HolderScope, commands: readonly string[], why: string): Row[] =>
+  commands.map((command) =>
+    pub(Account.Front, endpointSubjects(space).oneGrant(EndpointName.Manager, command, holder), why),
+  );
+
+export const spawnerRows = (scope: HolderScope): Row[] => [
+  ...submitterRows(scope, EndpointName.Manager, ACTIONS),
+  ...callRows(scope, SPAWNER_COMMANDS, "§9 manage own agents"),
+];
+
+export const agentLogRows = (scope: HolderScope): Row[] =>
+  callRows(scope, ["inspect", "logs"], "read own agents' logs");
+
+export const managerStatusRows = (scope: HolderScope): Row[] => callRows(scope, ["status"], "check the managers");

@@ -1,0 +1,20 @@
+/** A minimal ACP agent that answers each prompt with the time at which it arrived. */
+import { createInterface } from "node:readline";
+
+const RESULTS = {
+  initialize: { protocolVersion: 1 },
+  "session/new": { sessionId: "bench" },
+  "session/prompt": { stopReason: "end_turn" },
+};
+
+const send = (message) => process.stdout.write(`${JSON.stringify({ jsonrpc: "2.0", ...message })}\n`);
+
+createInterface({ input: process.stdin }).on("line", (line) => {
+  const { id, method } = JSON.parse(line);
+  const update = {
+    sessionUpdate: "agent_message_chunk",
+    content: { type: "text", text: String(process.hrtime.bigint()) },
+  };
+  if (method === "session/prompt") send({ method: "session/update", params: { sessionId: "bench", update } });
+  if (id !== undefined) send({ id, result: RESULTS[method] ?? {} });
+});

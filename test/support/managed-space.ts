@@ -1,0 +1,130 @@
+/** A local space with a manager, a temporary workspace, and personas that need no model. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { SignJWT, decodeJwt, importJWK } from "jose";
+import { signedIn } from "../../cli/signed-in.ts";
+import { managerEnv } from "../../launcher/managed-agents.ts";
+import { daemonEnv } from "../../launcher/plane-settings.ts";
+import { type AgentInfo, type Agents, agentsOf } from "../../shared/client/agents/index.ts";
+import { type SessionCredentials, type Session, connect } from "../../shared/client/index.ts";
+import { loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
+import { trustPaths } from "../../shared/trust/folder.ts";
+import { cli, planeOn, withDaemons } from "./cli.ts";
+import { spawnDaemon } from "./daemon-process.ts";
+import { freePort } from "./nats-server.ts";
+import { until } from "./until.ts";
+
+export type ManagedSpace = Awaited<ReturnType<typeof startManagedSpace>>;
+
+const WAIT_MS = 80_000;
+
+export const personaText = (...fields: string[]): string => `---\n${fields.join("\n")}\n---\nHelp.\n`;
+
+/** The persona `helper` is the scripted agent. `prepare` runs before the first `cotal up`. */
+export async function startManagedSpace(
+  env: Readonly<Record<string, string>> = {},
+  prepare?: (state: string, port: number) => Promise<void>,
+) {
+  const cleanup = new AsyncDisposableStack();
+  const root = mkdtempSync(join(tmpdir(), "cotal-agents-"));
+  cleanup.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 3 }));
+  const [state, workspace, personas] = [join(root, "state"), join(root, "workspace"), join(root, "personas")];
+  for (const directory of [workspace, personas]) mkdirSync(directory);
+  const writePersona = (name: string, ...fields: string[]): void =>
+    writeFileSync(join(personas, `${name}.md`), personaText(...fields));
+  writePersona("helper", "agent: scripted");
+  const plane = planeOn(state, await freePort());
+  const up = async (): Promise<void> => {
+    const args = ["--state", state, "--port", String(plane.port), "--personas", personas, withDaemons("manager")];
+    const { code, err } = await cli(["up", "--detach", ...args], {
+      env: { COTAL_MANAGER_WORKSPACE: workspace, ...env },
+    });
+    if (code !== 0) throw new Error(`up failed: ${err}`);
+  };
+  await prepare?.(state, plane.port);
+  await up();
+  cleanup.defer(plane.stop);
+
+  const open = async (credentials: SessionCredentials): Promise<Session> =>
+    cleanup.adopt(
+      await connect({ servers: [plane.server], credentials, reconnect: { kind: "endless", capMs: 500 } }),
+      (opened) => opened.close(),
+    );
+  const session = await open(signedIn({ actor: "cli", state }));
+  const received: string[] = [];
+  session.onItem((item) => void received.push(item.text));
+  return {
+    root,
+    plane,
+    workspace,
+    session,
+    agents: agentsOf(session),
+    up,
+    open,
+    writePersona,
+    /** Waits until `session` has received a message that contains the text. */
+    untilReceived: (text: string) =>
+      until(
+        `received ${text}`,
+        () => received.some((message) => message.includes(text)) || received.join("\n"),
+        WAIT_MS,
+      ),
+    /** Opens a session of another owner. */
+    openStranger: async (subject: string, capabilities: string): Promise<Session> => {
+      const { owner } = (await open(credentialsOf(state, subject, "first"))).me.principal;
+      await plane.json("actor", "grant", `${owner}.cli`, "--capability", capabilities);
+      return open(credentialsOf(state, subject, "cli"));
+    },
+    /** Starts another manager. The same name gets the same data directory. */
+    startManager: (name: string, overrides: Readonly<Record<string, string>> = {}) => {
+      const daemon = spawnDaemon("manager", {
+        ...daemonEnv("manager", state, plane.server, { auth: "user", spaces: [] }),
+        ...managerEnv(state, personas),
+        COTAL_SPACES: "main",
+        COTAL_HEALTH_PORT: "0",
+        COTAL_MANAGER_DATA: join(root, name),
+        COTAL_MANAGER_WORKSPACE: workspace,
+        ...overrides,
+      });
+      return cleanup.adopt(daemon, () => daemon.kill("SIGTERM"));
+    },
+    stop: () => cleanup.disposeAsync(),
+  };
+}
+
+/** Signs in another user with the test space's development issuer key. */
+function credentialsOf(state: string, subject: string, actor: string): SessionCredentials {
+  const own = signedIn({ actor, state });
+  const { jwk } = loadOrCreateDevIssuer(trustPaths(state).auth("main"));
+  const idToken = async (): Promise<string> =>
+    new SignJWT(decodeJwt(await own.idToken()))
+      .setSubject(subject)
+      .setProtectedHeader({ alg: "EdDSA", kid: "dev", typ: "JWT" })
+      .sign(await importJWK(jwk, "EdDSA"));
+  return { ...own, idToken };
+}
+
+/** Waits until the agent has these values, also across an outage of its manager. */
+export async function untilAgent(agents: Agents, name: string, expected: Partial<AgentInfo>): Promise<AgentInfo> {
+  let latest: AgentInfo | undefined;
+  const matches = (info: AgentInfo): true | string => {
+    latest = info;
+    return (
+      Object.entries(expected).every(([key, value]) => info[key as keyof AgentInfo] === value) || JSON.stringify(info)
+    );
+  };
+  await until(`${name} has ${JSON.stringify(expected)}`, () => agents.get(name).then(matches, String), WAIT_MS);
+  return latest as AgentInfo;
+}
+
+export async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
+  const items: T[] = [];
+  for await (const item of source) items.push(item);
+  return items;
+}
+
+export function sigkill(pid: number | undefined): void {
+  if (pid === undefined || pid <= 0) throw new Error("there is no process to kill");
+  process.kill(pid, "SIGKILL");
+}
