@@ -13,6 +13,7 @@ const CRASH = [
   "test/broker/ledger/serving-takeover.test.ts",
   "test/broker/trust/initialiser.test.ts",
   "test/e2e/{cli-delivery,mcp-recovery,rolling-restart}.test.ts",
+  "test/e2e/cli-serving.test.ts",
   "test/unit/trust/sweep.test.ts",
 ];
 

@@ -14,6 +14,7 @@ import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
 import { load } from "./load.ts";
 import { manager } from "./manager.ts";
+import { serving } from "./serving.ts";
 
 const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   live,
@@ -25,6 +26,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   load,
   manager,
   cli,
+  serving,
 };
 
 const args = process.argv.slice(2);
