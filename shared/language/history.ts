@@ -47,6 +47,7 @@ export async function planMigration(
       consumedThrough = Math.max(consumedThrough, entry.seq);
       continue;
     }
+    if (entry.dropped) continue;
     const code = orphanError(entry, options.carried?.includes(key) ?? false);
     if (code === undefined) {
       orphans.push({ key, entry, verdict: KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
@@ -105,7 +106,7 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
 }
 
 /** A refused step is performed on the next walk, under a request id of the new run. */
-function toRespawn({ result = null, requestId: _parentRequestId, ...entry }: JournalEntry): JournalEntry {
+function toRespawn({ result = null, requestId: _id, external: _external, ...entry }: JournalEntry): JournalEntry {
   return {
     ...entry,
     status: "refused",

@@ -161,10 +161,14 @@ export type JournalEntry = {
   readonly closed?: boolean;
   readonly startedAt: number;
   readonly endedAt?: number;
-  /** The source line. This field and the next are additions, which other readers ignore. */
+  /** The source line. This and the following fields are additions, which other readers ignore. */
   readonly line?: number;
   /** On a spawn that a fork repeats: the parent's handle and time, which the program continues to see. */
   readonly inherited?: { readonly result: Json; readonly endedAt: number };
+  /** Marks a step that a migration cancelled. If the new program reaches it later, it starts again. */
+  readonly dropped?: boolean;
+  /** How often the step has started again after being dropped. Each start has its own request ids. */
+  readonly restarts?: number;
 };
 
 export type Host = {
@@ -246,7 +250,7 @@ export type MigrationOptions = {
   readonly carried?: readonly string[];
 };
 
-/** The migration may be applied if `errors` is empty. The host then cancels the orphans that are pending. */
+/** The migration may be applied if `errors` is empty. The host then cancels pending orphans as `dropped`. */
 export type MigrationPlan = {
   readonly errors: readonly Diagnostic[];
   readonly orphans: readonly Orphan[];

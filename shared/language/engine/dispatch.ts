@@ -11,7 +11,7 @@ import { hostFailure } from "./walk.ts";
 
 /** Builds the request for an attempt, from its pending entry if there is one. */
 export function requestFor(step: Step, attempt: number): EffectRequest {
-  const { kind, key, name, line, input, entry } = step;
+  const { kind, key, name, line, input, entry, restarts } = step;
   const { run, agents } = step.branch.walk;
   const pending = entry?.state === "pending" && (entry.attempt ?? 0) === attempt ? entry : undefined;
   const startedAt = pending?.startedAt ?? step.now();
@@ -22,7 +22,8 @@ export function requestFor(step: Step, attempt: number): EffectRequest {
     key,
     name,
     line,
-    requestId: pending?.requestId ?? requestIdOf(run.runId, key, step.inputHash, attempt),
+    requestId:
+      pending?.requestId ?? requestIdOf(run.runId, restarts > 0 ? `${key}~${restarts}` : key, step.inputHash, attempt),
     attempt,
     resumed: pending !== undefined,
     startedAt,

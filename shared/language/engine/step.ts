@@ -29,6 +29,7 @@ export class Step {
   readonly key: string;
   readonly inputHash: string;
   readonly line: number;
+  readonly restarts: number;
   /** The step's latest entry. */
   entry: JournalEntry | undefined;
 
@@ -46,7 +47,9 @@ export class Step {
     this.key = keyOf(this);
     this.inputHash = hashInput(kind, name, input);
     this.line = branch.at.line;
-    this.entry = branch.walk.recorded.get(this.key);
+    const recorded = branch.walk.recorded.get(this.key);
+    this.entry = recorded?.dropped ? undefined : recorded;
+    this.restarts = (recorded?.restarts ?? 0) + (recorded?.dropped ? 1 : 0);
     branch.lastSeq = this.entry?.seq ?? Infinity;
     if (this.entry && this.entry.inputHash !== this.inputHash) throw this.diverged("was recorded with other arguments");
     if (!this.entry && branch.replaying) throw this.diverged("is new in a scope that has already finished");
@@ -84,7 +87,7 @@ export class Step {
   /** Appends a new pending entry. */
   begin(fields: Partial<JournalEntry>): JournalEntry {
     const { walk } = this.branch;
-    const { scope, kind, name, occurrence, inputHash, line } = this;
+    const { scope, kind, name, occurrence, inputHash, line, restarts } = this;
     const seq = this.entry?.seq ?? walk.takeSeq();
     const entry: JournalEntry = {
       v: 1,
@@ -99,7 +102,10 @@ export class Step {
       startedAt: this.now(),
       line,
     };
-    return this.#append(Object.assign(entry, fields, this.entry?.inherited && { inherited: this.entry.inherited }));
+    const inherited = this.entry?.inherited;
+    return this.#append(
+      Object.assign(entry, fields, inherited && { inherited }, restarts > 0 ? { restarts } : undefined),
+    );
   }
 
   /** Appends a changed copy of the latest entry. */

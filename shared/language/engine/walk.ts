@@ -58,7 +58,7 @@ export class Walk {
     this.recorded = foldJournal(run.journal);
     for (const entry of this.recorded.values()) {
       this.#nextSeq = Math.max(this.#nextSeq, entry.seq + 1);
-      this.lastSeqByPath.set(entry.scope, entry.seq);
+      this.lastSeqByPath.set(entry.scope, Math.max(entry.seq, this.lastSeqByPath.get(entry.scope) ?? 0));
       this.agents.register(entry);
     }
   }

@@ -71,6 +71,21 @@ test.each([
   expect((await planMigration(compile(RACE.replace(from, to)), run)).errors).toMatchObject([{ code }]);
 });
 
+test("F2.13 a step can be inserted before an open checkpoint, which is then asked again", async () => {
+  const host = await recorded(`await checkpoint("go", "Old?");`, 1);
+  const program = compile(`await sleep("1s"); cotal.output((await checkpoint("go", "New?")).status);`);
+  const { orphans } = await planMigration(program, host.run);
+  for (const { entry } of orphans)
+    host.journal.push({ ...entry, state: "settled", status: "cancelled", dropped: true });
+  host.capacity = Infinity;
+  expect(outcomeOf(await host.finish(program))).toBe("resolved");
+  expect(host.journal.at(-1)).toMatchObject({ name: "go", restarts: 1 });
+
+  host.journal.length = 2;
+  await host.finish(`await checkpoint("go", "Old?");`);
+  expect(new Set(host.performed.filter(({ name }) => name === "go").map(({ requestId }) => requestId)).size).toBe(3);
+});
+
 test("F2.13 an orphan of an unknown kind is rejected", async () => {
   const { run } = await recorded(SPAWN);
   const journal = run.journal.map((entry) => ({ ...entry, kind: "future" }));
