@@ -1,0 +1,95 @@
+/** `cotal run check` and `cotal run simulate`, with the examples, the language reference and the editor declarations. */
+import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execa } from "execa";
+import { afterAll, expect, test } from "vitest";
+import { BUILTINS } from "../../shared/language/engine/builtins.ts";
+import { compile, dryRun, parseScript } from "../../shared/language/index.ts";
+import { type CliResult, cli, matching } from "../support/cli.ts";
+
+const ROOT = join(import.meta.dirname, "..", "..");
+const REFERENCE = readFileSync(join(ROOT, "docs/reference/workflow-language.md"), "utf8");
+const folder = mkdtempSync(join(tmpdir(), "cotal-simulate-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const example = (name: string): string => join(ROOT, "examples/workflows", name);
+const run = (...args: string[]): Promise<CliResult> => cli(["--state", join(folder, "no-space"), "run", ...args]);
+const codeBlocks = (language: string): string[] =>
+  REFERENCE.split(`\`\`\`${language}\n`)
+    .slice(1)
+    .map((rest) => rest.slice(0, rest.indexOf("```")));
+
+test("check reports each file, and fails if any has errors", async () => {
+  const bad = join(folder, "bad.js");
+  writeFileSync(bad, "\uFEFFvar a;\r\nsleep('1s');\r\n");
+  const { code, out } = await run("check", bad, ...globSync(example("*.js")));
+  expect(code).toBe(1);
+  expect(out).toContain(`${bad}:2:1: error L2013`);
+  expect(out).toContain("bad.js has 2 errors.");
+  expect(out.match(/ is valid\./g)).toHaveLength(3);
+});
+
+test("F2.16 the review example loops until the review passes, on a virtual clock", async () => {
+  const { code, items } = await run(
+    "simulate",
+    example("review.js"),
+    "--script",
+    codeBlocks("json")[0] ?? "",
+    "--json",
+  );
+  expect(code).toBe(0);
+  expect(items().find(({ key }) => key === "/turn:implement#1")).toMatchObject({
+    input: { prompt: matching(/Add a test/) },
+  });
+  expect(items().at(-1)).toMatchObject({
+    runId: "simulation",
+    state: "completed",
+    output: { approved: true, rounds: 2 },
+    elapsedMs: (2 * 24 * 60 + 20) * 60_000,
+  });
+});
+
+test("F2.16 a step without an answer is L6001, and a misspelt entry is pointed out", async () => {
+  const { code, out, err } = await run("simulate", example("review.js"), "--script", '{"implemnt":{}}');
+  expect(code).toBe(1);
+  expect(out).toMatch(/review.js:\d+:\d+: error L6001.*--script '\{"implement"/s);
+  expect(err).toContain("implemnt");
+  expect(() => parseScript({ review: { approved: true } })).toThrow(/review.*approved/);
+});
+
+test("the release example rolls back after an objection", async () => {
+  const script = `@${example("release.answers.json")}`;
+  const { out } = await run("simulate", example("release.js"), "--input", '{"version":"1.4.0"}', "--script", script);
+  expect(out).toContain('Output: {"version":"1.4.0","outcome":"rolled back (dana objected)"}');
+});
+
+test("the audit example reports the other paths when one fails", async () => {
+  const options = ["--input", '{"paths":["src/a","src/b"]}', "--script", '{"audit":[{"error":"no quota"},{}]}'];
+  const { items } = await run("simulate", example("audit.js"), ...options, "--json");
+  expect(items().at(-1)).toMatchObject({
+    output: [
+      { path: "src/b", severity: 1 },
+      { path: "src/a", findings: "Not audited: no quota" },
+    ],
+  });
+});
+
+test("the programs in the language reference run", async () => {
+  const simulations = await Promise.all(codeBlocks("js").map((source) => dryRun(compile(source), { defaults: true })));
+  expect(simulations).toMatchObject([{ result: { output: { safe: true } } }, { result: { output: true } }]);
+});
+
+test("the documented editor setup declares every built-in and accepts the examples", async () => {
+  const project = join(folder, "project");
+  cpSync(example(""), project, { recursive: true });
+  mkdirSync(join(project, "node_modules"));
+  symlinkSync(ROOT, join(project, "node_modules/cotal"));
+  writeFileSync(join(project, "jsconfig.json"), codeBlocks("json")[1] ?? "");
+  writeFileSync(join(project, "all.js"), `log(${[...BUILTINS.keys()].join()});`);
+  const options = ["-p", join(project, "jsconfig.json"), "--checkJs", "--strict", "false"];
+  expect(await execa(join(ROOT, "node_modules/.bin/tsc"), options, { reject: false })).toMatchObject({
+    stdout: "",
+    exitCode: 0,
+  });
+}, 60_000);
