@@ -9,6 +9,7 @@ import { generateProtocol } from "./protocol.ts";
 import { generateSdk } from "./sdk.ts";
 import { SCHEMA_FOLDER, generateSchemas } from "./schemas.ts";
 import { generateServing } from "./serving.ts";
+import { generateWorkflowErrors } from "./workflow-errors.ts";
 
 export const GENERATORS: Readonly<Record<string, Generator>> = {
   schemas: { make: generateSchemas, folder: SCHEMA_FOLDER },
@@ -19,5 +20,6 @@ export const GENERATORS: Readonly<Record<string, Generator>> = {
   metrics: { make: generateMetrics },
   protocol: { make: generateProtocol },
   serving: { make: generateServing },
+  workflowErrors: { make: generateWorkflowErrors },
   sdk: { make: generateSdk },
 };
