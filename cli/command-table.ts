@@ -141,6 +141,13 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/leave.ts")).registerLeave,
     },
   ],
+  "Run workflows": [
+    {
+      name: "run",
+      summary: "Check, simulate and run workflows",
+      load: async () => (await import("./commands/run/index.ts")).registerRun,
+    },
+  ],
   "Call endpoints": [
     {
       name: "endpoints",
