@@ -140,7 +140,7 @@ export const CODES = {
   L5014: ["the new program does not reach an open conclave", "keep the step, or migrate after it has closed"],
   L5015: ["the journal has a step of an unknown kind", "migrate the run with a newer version of Cotal"],
   L5016: ["this host cannot perform the step", "resume the run on a host that can"],
-  L5017: ["the run has no such step", "copy a step key from `cotal run show`"],
+  L5017: ["the run has no such step", "copy a step key from the run's timeline"],
   L5018: ["the program does not reach the step", "fork at an earlier step"],
   L5019: ["a fork cannot recreate an agent's worktree", 'fork at or before the spawn, or spawn with `onFork: "adopt"`'],
   L5020: ["a fork cannot start while a conclave is open, or inside `waitUntil`", "fork at the enclosing step"],

@@ -18,6 +18,8 @@ export type Program = SourceFile & {
 };
 
 const DEFAULT_FILE = "workflow.js";
+const MAX_PROBLEMS = 100;
+/** Lower than the total, so that warnings cannot hide every error. */
 const MAX_PROBLEMS_PER_CODE = 50;
 
 function validate(source: string, file: string): { tree: ast.Program | undefined; diagnostics: Diagnostic[] } {
@@ -34,7 +36,7 @@ function validate(source: string, file: string): { tree: ast.Program | undefined
     new NameChecker(BUILTINS, report).check(tree);
   }
   problems.sort(({ at: a = START }, { at: b = START }) => a.line - b.line || a.column - b.column);
-  return { tree, diagnostics: problems.map((problem) => diagnose({ file, source }, problem)) };
+  return { tree, diagnostics: problems.slice(0, MAX_PROBLEMS).map((problem) => diagnose({ file, source }, problem)) };
 }
 
 /** Returns a program's errors and warnings in source order. */

@@ -28,7 +28,7 @@ export type Main = (cotal: Value, context: Context) => Eventual<unknown>;
 /** Compiles a tree that has passed validation. */
 export function compileMain(tree: ast.Program, source: string, builtins: ReadonlyMap<string, Value>): Main {
   const compiler: Compiler = { source, builtins, expression: compileExpression, function: compileFunction, nodes: 0 };
-  const body = compileBlock(tree, { compiler, names: ["cotal"] });
+  const body = compileBlock(tree, { compiler, names: ["cotal"], slots: new Map([["cotal", 0]]) });
   return (cotal, context) => body({ slots: [cotal], parent: undefined, context });
 }
 

@@ -27,12 +27,17 @@ export type Compiler = {
   nodes: number;
 };
 
-export type Scope = { readonly compiler: Compiler; readonly names: readonly string[]; readonly parent?: Scope };
+export type Scope = {
+  readonly compiler: Compiler;
+  readonly names: readonly string[];
+  readonly slots: ReadonlyMap<string, number>;
+  readonly parent?: Scope;
+};
 
 export function childScope(node: Node, parent: Scope): Scope {
   const names = declarationsOf(node).map(({ id }) => id.name);
   parent.compiler.nodes += names.length;
-  return { compiler: parent.compiler, names, parent };
+  return { compiler: parent.compiler, names, slots: new Map(names.map((name, slot) => [name, slot])), parent };
 }
 
 export function createEnv({ names }: Scope, parent: Env, context: Context = parent.context): Env {
@@ -62,8 +67,8 @@ export function variable(node: ast.Identifier, innermost: Scope): Variable {
   const { name } = node;
   let hops = 0;
   let scope = innermost;
-  for (; scope.parent && !scope.names.includes(name); scope = scope.parent) hops += 1;
-  const slot = scope.names.lastIndexOf(name);
+  for (; scope.parent && !scope.slots.has(name); scope = scope.parent) hops += 1;
+  const slot = scope.slots.get(name) as number;
   const ownerOf = (env: Env): Env => {
     let owner = env;
     for (let hop = 0; hop < hops; hop += 1) owner = owner.parent as Env;
