@@ -29,6 +29,7 @@ import type { Target } from "./target.ts";
 
 export type Rail = {
   readonly me: Principal;
+  readonly call: Call;
   /** Mediated reads, such as the space's settings, channels and roster. */
   readonly reads: Reads;
   /** Lists a channel's members. Requires the observer, admin or deployer profile. */
@@ -133,6 +134,7 @@ async function openRail(target: Target, credentials: Credentials): Promise<Rail>
   };
   return {
     me: identity.principal,
+    call,
     reads,
     members: (channel) => readChannelMembers(call, channel, DEADLINE_MS),
     reached: (channel) => readChannelReached(call, channel, DEADLINE_MS),

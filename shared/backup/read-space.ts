@@ -49,6 +49,7 @@ import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
+import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
 
 export type BackupOptions = {
   readonly nc: NatsConnection;
@@ -77,6 +78,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     return file;
   };
   await write(SERVING_FILE, servingLines(nc, space));
+  // Before the posts, so that the backup includes the position from which each wait reads.
+  await write(WORKFLOWS_FILE, workflowLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));

@@ -50,6 +50,7 @@ import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "./plan.ts";
 import { verifyRestore } from "./verify.ts";
 import { restoreServing } from "./serving.ts";
+import { restoreWorkflows } from "./workflows.ts";
 
 export type RestoreOptions = {
   readonly nc: NatsConnection;
@@ -104,6 +105,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   }
   await restoreServing(nc, folder, manifest, specs);
   await ensureStreams(nc, specs);
+  await restoreWorkflows(nc, folder, manifest);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);
   const authority: AuthorityOptions = {

@@ -10,6 +10,7 @@ import { spaceSubjects } from "../protocol/base/subjects.ts";
 import type { HolderScope } from "./client-profiles.ts";
 import { Account, type Row, pub, sub } from "./row.ts";
 import { stateRecordRows } from "./state-profile.ts";
+import { runBackupRows, runRestoreRows } from "./workflow-profiles.ts";
 
 const { Store: store } = Account;
 
@@ -36,6 +37,7 @@ export function backupReaderRows(scope: HolderScope): Row[] {
     ...[jsApi.streamInfo, jsApi.messageGet].map((api) =>
       pub(store, api(spaceNames(scope.space).srv), "read serving data"),
     ),
+    ...runBackupRows(scope.space),
     ...messageStreams.map((stream) => pub(store, jsApi.consumerList(stream), "read consumer positions")),
   ];
 }
@@ -70,6 +72,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
       pub(store, subject, "restore serving data"),
     ),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
+    ...runRestoreRows(scope.space),
     ...stateRecordRows(scope.space),
     ...LEDGER_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "restore ledger rows")),
     ...RECORD_FAMILIES.map((family) => pub(store, kvKey(bucket.records, `${family}.>`), "restore ledger rows")),

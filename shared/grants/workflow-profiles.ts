@@ -51,6 +51,7 @@ function storeRows(scope: HolderScope): Row[] {
     pub(store, jsApi.streamInfo(bucketStream(bucket.leases)), "read the broker's clock"),
     pub(store, kvKey(bucket.leases, leaseGrant(EndpointName.Workflow)), "lease an instance id"),
     pub(store, kvAll(bucket.workflow), "rows this daemon owns"),
+    pub(store, kvAll(bucket.admission), "§14 record admissions and revocations"),
     pub(store, jsApi.directGet(workflow), "paged read of rows"),
     ...RUN_RECORD_KINDS.map((kind) => pub(store, kvKey(bucket.records, runRecordKey(kind, ">")), "§14 run records")),
     ...[jsApi.consumerCreate, jsApi.next, jsApi.consumerDelete].map((api) =>
@@ -70,4 +71,18 @@ export function runPrunerRows(scope: HolderScope): Row[] {
   const { wfj, bucket } = spaceNames(scope.space);
   const streams = [wfj, bucketStream(bucket.workflow)];
   return [inbox(store, scope), ...streams.map((name) => pub(store, jsApi.streamPurge(name), "prune finished runs"))];
+}
+
+export function runBackupRows(space: string): Row[] {
+  const { wfj, bucket } = spaceNames(space);
+  return [wfj, bucketStream(bucket.workflow), bucketStream(bucket.admission)].flatMap((stream) =>
+    [jsApi.streamInfo, jsApi.messageGet].map((api) => pub(store, api(stream), "read workflow runs")),
+  );
+}
+
+export function runRestoreRows(space: string): Row[] {
+  const { workflow, admission, records } = spaceNames(space).bucket;
+  const runRecords = RUN_RECORD_KINDS.map((kind) => kvKey(records, runRecordKey(kind, ">")));
+  const subjects = [spaceSubjects(space).wfjAll, kvAll(workflow), kvAll(admission), ...runRecords];
+  return subjects.map((subject) => pub(store, subject, "restore workflow runs"));
 }

@@ -10,8 +10,9 @@ import { MESSAGE_TOOLS } from "./message-tools.ts";
 import { SPACE_TOOLS } from "./space-tools.ts";
 import type { Agent, AgentPermissions, Tool } from "./tool.ts";
 import { ConfirmingTransport } from "./transport.ts";
+import { RUN_TOOL } from "./run-tool.ts";
 
-export const TOOLS: readonly Tool[] = [...SPACE_TOOLS, ...MESSAGE_TOOLS, ...ENDPOINT_TOOLS];
+export const TOOLS: readonly Tool[] = [...SPACE_TOOLS, ...MESSAGE_TOOLS, ...ENDPOINT_TOOLS, RUN_TOOL];
 
 const INSTRUCTIONS =
   "Cotal connects you to other agents and people. Start with cotal_orientation. Messages are not pushed: " +

@@ -47,6 +47,14 @@ const TABLE = {
     semiSpaceMib: 4,
     containers: ["delivery"],
   },
+  workflow: {
+    title: "workflow host",
+    purpose: "durable workflow runs",
+    modes: ["user"],
+    semiSpaceMib: 8,
+    containers: ["workflow"],
+    issuedProfiles: ["workflow", "run-pruner"],
+  },
   serving: {
     title: "serving gateway",
     purpose: "durable commands over HTTP",

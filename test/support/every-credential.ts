@@ -113,8 +113,11 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "store-upgrader":
     case "membership-rw":
     case "backup-reader":
+    case "run-pruner":
     case "space-restorer":
       return daemon(profile, lab);
+    case "run-journal":
+      return daemon(profile, { ...lab, runId: "example" });
     case "serving-caller":
       return daemon(profile, { ...lab, endpoint: ECHO });
     case "ledger-scanner":
@@ -122,6 +125,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "canonicalizer":
     case "provisioner-desk":
     case "auth-server":
+    case "workflow":
     case "serving":
     case "delivery":
     case "delivery-reader":

@@ -21,6 +21,7 @@ export type JournalWriter = {
   readonly stored: Readonly<Journal>;
   /** Whether every append so far has been stored. */
   readonly isIdle: () => boolean;
+  readonly flush: () => Promise<void>;
   readonly append: (entry: JournalEntry) => Promise<void>;
 };
 
@@ -58,6 +59,7 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
     let expected = stored.high;
     return {
       stored,
+      flush: () => tail,
       isIdle: () => stored.high === expected,
       append: (entry) => {
         const n = (expected += 1);

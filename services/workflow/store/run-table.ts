@@ -4,16 +4,20 @@
  * Invariant: a cached row is only ever replaced by a later revision.
  */
 import { EventEmitter } from "node:events";
+import { z } from "zod";
 import { retryOnConflict } from "../../../shared/broker/errors.ts";
 import { allRows } from "../../../shared/broker/storage/rows.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { RunRow, type Watch, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { Store, Stored } from "./store.ts";
 
 const UPDATE_ATTEMPTS = 8;
 /** Pass this to `onChange` to hear about every run. */
 export const ANY_RUN = "*";
+
+const StoredRow = z.union([RunRow, PrunedRow]);
+const isPruned = (row: object | undefined): row is z.infer<typeof PrunedRow> => row !== undefined && "pruned" in row;
 
 export type RunTable = {
   readonly cached: (runId: string) => RunRow | undefined;
@@ -26,6 +30,7 @@ export type RunTable = {
   readonly create: (row: RunRow) => Promise<void>;
   /** Applies the fields that `change` returns and resolves to the new row. If it returns nothing, so does this. */
   readonly update: (runId: string, change: (row: RunRow) => Partial<RunRow> | undefined) => Promise<RunRow | undefined>;
+  readonly remove: (runId: string) => Promise<void>;
   /** Reads other hosts' changes. Returns a watch for the next one. */
   readonly catchUp: () => Promise<Watch>;
   /** Returns a function that removes the listener. */
@@ -46,13 +51,11 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     for (const event of [value.runId, ANY_RUN]) changes.emit(event, value);
     return value;
   };
+  const forget = (runId: string): void => [rows, unfinished].forEach((index) => index.delete(runId));
   const read = async (runId: string): Promise<Stored<RunRow> | undefined> => {
-    const before = rows.get(runId);
-    const found = await workflow.read(workflowKey.state(runId), RunRow);
-    if (found !== undefined) remember(found.value, found.revision);
-    // Pruning leaves no marker, so this is how a host learns of it.
-    else if (rows.get(runId) === before) for (const index of [rows, unfinished]) index.delete(runId);
-    return found;
+    const found = await workflow.read(workflowKey.state(runId), StoredRow);
+    if (found === undefined || isPruned(found.value)) return undefined;
+    return { value: remember(found.value, found.revision), revision: found.revision };
   };
   const write = async (row: RunRow, revision: number): Promise<RunRow> =>
     remember(row, await workflow.write(workflowKey.state(row.runId), row, revision));
@@ -70,12 +73,19 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
         const fields = change(found.value);
         return fields && write({ ...found.value, ...fields }, found.revision);
       }),
+    remove: (runId) =>
+      retryOnConflict(UPDATE_ATTEMPTS, async () => {
+        const found = await read(runId);
+        if (found !== undefined) await workflow.write(workflowKey.state(runId), { pruned: runId }, found.revision);
+        forget(runId);
+      }),
     catchUp: async () => {
       const request = { filter: workflowKey.states, cursor: readThrough + 1, limit: 500 };
       for await (const { seq, data } of allRows(nc, workflow.name, request)) {
         // A row that a newer version wrote is left to the hosts that can read it.
-        const row = RunRow.safeParse(parseJson(data)).data;
-        if (row !== undefined) remember(row, seq);
+        const row = StoredRow.safeParse(parseJson(data)).data;
+        if (isPruned(row)) forget(row.pruned);
+        else if (row !== undefined) remember(row, seq);
         readThrough = Math.max(readThrough, seq);
       }
       return workflow.watch(workflowKey.states, readThrough);

@@ -19,7 +19,11 @@ export type Bucket = {
   /** Like `read`, but throws `failed-precondition` if there is no row. */
   readonly require: <T>(key: string, schema: z.ZodType<T>) => Promise<Stored<T>>;
   /** Reads the matching rows in write order, skipping unreadable ones. */
-  readonly list: <T>(filter: string, schema: z.ZodType<T>) => Promise<(Stored<T> & { readonly key: string })[]>;
+  readonly list: <T>(
+    filter: string,
+    schema: z.ZodType<T>,
+    after?: number,
+  ) => Promise<(Stored<T> & { readonly key: string })[]>;
   /** Returns false if the row already exists. */
   readonly create: (key: string, value: object) => Promise<boolean>;
   /** Replaces the given revision, or creates the row if it is 0. Throws `conflict` if the row has changed. */
@@ -62,9 +66,14 @@ function openBucket(nc: NatsConnection, name: string): Bucket {
       if (row !== undefined) return row;
       throw notExecuted(ErrorCode.FailedPrecondition, `row ${key} is missing from ${name}`, "run cotal doctor");
     },
-    list: async (filter, schema) => {
+    list: async (filter, schema, after = 0) => {
       const rows = [];
-      for await (const { key, seq, data } of allRows(nc, name, { filter, limit: 100, via: "leader" })) {
+      for await (const { key, seq, data } of allRows(nc, name, {
+        filter,
+        cursor: after + 1,
+        limit: 100,
+        via: "leader",
+      })) {
         const parsed = schema.safeParse(parseJson(data));
         if (parsed.success) rows.push({ key, value: parsed.data, revision: seq });
       }

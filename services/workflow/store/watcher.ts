@@ -28,12 +28,10 @@ export type Watcher = {
   readonly when: (wake: Wake, onWake: () => void) => Stop;
   /** Resolves when the condition holds or the signal aborts. */
   readonly until: (wake: Wake, signal: AbortSignal) => Promise<void>;
-  /** Checks every watch again, after a reconnect. */
-  readonly recheck: () => void;
 };
 
 export function createWatcher(nc: NatsConnection, now: () => number): Watcher {
-  const { listen, promptAll } = createListeners(nc);
+  const { listen } = createListeners(nc);
   const limit = pLimit(CONCURRENT_READS);
 
   const onMessage = (watch: Watch, onFound: () => void): Stop => {
@@ -89,7 +87,6 @@ export function createWatcher(nc: NatsConnection, now: () => number): Watcher {
         const stop = when(wake, end);
         signal.addEventListener("abort", end);
       }),
-    recheck: promptAll,
   };
 }
 
@@ -97,8 +94,13 @@ export function createWatcher(nc: NatsConnection, now: () => number): Watcher {
 function createListeners(nc: NatsConnection) {
   const prompts = new EventEmitter().setMaxListeners(0);
   const subscriptions = new Map<string, { readonly subscription: Subscription; users: number }>();
+  const promptAfterReconnects = async (): Promise<void> => {
+    for await (const { type } of nc.status()) {
+      if (type === "reconnect") for (const filter of prompts.eventNames()) prompts.emit(filter);
+    }
+  };
+  void promptAfterReconnects();
   return {
-    promptAll: (): void => prompts.eventNames().forEach((filter) => prompts.emit(filter)),
     listen: (filter: string, prompt: () => void): Stop => {
       if (nc.isClosed() || nc.isDraining()) return () => undefined;
       const isLiteral = !/[*>]/.test(filter);

@@ -12,7 +12,7 @@ import { isEndpointName } from "../endpoint/names.ts";
 export const MAX_CHECKPOINT_BYTES = 65_536;
 export const MAX_PROMPT_LENGTH = 8000;
 /** The broker counts nanoseconds in 64 bits, which overflow in 2262. */
-const LATEST_DEADLINE = Date.UTC(2200, 0);
+export const LATEST_DEADLINE = Date.UTC(2200, 0);
 
 const endpoint = z.string().refine(isEndpointName, "not an endpoint name");
 const token = z.string().regex(ID_TOKEN);

@@ -7,6 +7,8 @@ import { RunError, RunLogLine, RunSummary, Schedule } from "./shapes.ts";
 const count = z.int().nonnegative();
 
 export const workflowKey = {
+  /** Together they match every key. */
+  families: ["state.*", "data.>", "start.*", "schedule.>"],
   states: "state.*",
   state: (runId: string) => `state.${idToken(runId)}`,
   data: (runId: string) => `data.${idToken(runId)}.>`,
@@ -15,11 +17,11 @@ export const workflowKey = {
   retry: (runId: string, requestId: string) => `data.${idToken(runId)}.retry.${idToken(requestId)}`,
   log: (runId: string) => `data.${idToken(runId)}.log`,
   start: (id: string) => `start.${id}`,
-  schedules: "schedule.*.*",
+  schedulesOf: (owner: string) => `schedule.${owner}.*`,
   schedule: (owner: string, name: string) => `schedule.${owner}.${idToken(name)}`,
 } as const;
 
-/** Selects stored messages after the sequence `after`. `post` narrows them to valid channel posts or direct messages. */
+/** Selects stored messages after the sequence `after`. `post` narrows them to valid channel posts. */
 export const Watch = z.object({
   stream: z.string(),
   filter: z.string(),
@@ -53,8 +55,8 @@ export const RunRow = z.looseObject({
   wake: Wake.optional(),
   /** Keeps the run unloaded until this time, while a migration is checked. */
   heldUntil: count.optional(),
-  /** The latest migration, and the pending steps that it dropped. The next driver cancels them. */
-  migration: z.object({ id: z.string(), by: z.string(), dropped: z.array(z.string()) }).optional(),
+  /** The latest migration, the journal's length then, and the pending steps that it dropped. The next driver cancels them. */
+  migration: z.object({ id: z.string(), by: z.string(), entries: count, dropped: z.array(z.string()) }).optional(),
   paused: RunError.optional(),
   /** Consecutive failures of hosts to make progress, and the latest cause. */
   retry: z.object({ failures: count, error: RunError }).optional(),
@@ -65,6 +67,9 @@ export const RunRow = z.looseObject({
   cleanedUp: z.boolean().optional(),
 });
 export type RunRow = z.infer<typeof RunRow>;
+
+/** Replaces the row of a pruned run, so that every host learns of it. */
+export const PrunedRow = z.object({ pruned: z.string() });
 
 export function summariseRun(row: RunRow): RunSummary {
   const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, end, paused } = row;
@@ -82,5 +87,5 @@ export const LogRow = z.object({ lines: z.array(RunLogLine) });
 /** Binds a caller's start key to one run and to the digest of what was requested. */
 export const StartRow = z.object({ runId: z.string(), fingerprint: z.string() });
 
-export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, creatorUid: z.string() });
+export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow });
 export type ScheduleRow = z.infer<typeof ScheduleRow>;

@@ -105,6 +105,8 @@ export const ListArgs = z.strictObject({
   /** Matches any part of a run's name. */
   name: label.optional(),
   schedule: label.optional(),
+  /** Only runs that are paused, or that have met several faults in a row. */
+  stuck: z.boolean().optional(),
   createdAfter: count.optional(),
   limit: z.int().min(1).max(200).optional(),
   cursor: label.optional(),

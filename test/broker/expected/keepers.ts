@@ -12,7 +12,7 @@ const readOf = (s: string): string[] => [
 
 export function backupReader(who: Who): Expected[] {
   const { space: s, elsewhere } = who;
-  const read = readOf(s);
+  const read = [...readOf(s), `WFJ_${s}`, `KV_cotal_workflow_${s}`, `KV_cotal_admission_${s}`];
   const others = allStreams(s).filter((stream) => !read.includes(stream));
   return [
     {
@@ -68,6 +68,8 @@ export function spaceRestorer(who: Who): Expected[] {
           ),
         ),
         ...pub(...["channels", "members", "acl"].map((bucket) => kv(bucket, ">"))),
+        ...pub(`cotal.${s}.wfj.*`, kv("workflow", ">"), kv("admission", ">")),
+        ...pub(...["run", "notice", "migration"].map((kind) => kv("records", `${kind}.workflow.>`))),
         ...pub(...["gate", "stage", "actor"].map((family) => kv("auth", `${family}.>`))),
         ...pub(...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*"].map((key) => kv("records", key))),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),

@@ -42,6 +42,7 @@ import {
   transferWriter,
 } from "../expected/views.ts";
 import { servingCaller, servingGateway } from "../expected/serving.ts";
+import { runJournal, workflowFront, workflowStore } from "../expected/workflow.ts";
 
 const SPACE = "main";
 const EPOCH = 7;
@@ -258,6 +259,20 @@ describe("daemons, each with one function", () => {
     await expectHeld(observer, only(membershipObserver(who(observer, "lab"), frontAccount)));
     const writer = await daemonCredential(space, "membership-rw", "store", scope);
     await expectHeld(writer, only(membershipRw(who(writer, "lab"))));
+  });
+
+  test("W9.14 F1.07 the workflow host, and the journal credential of one run", async () => {
+    const fresh = freshHolder(OWNER, "workflow");
+    const scope = { ...fresh, space: "lab", epoch: EPOCH, instanceId: fresh.holder.uid };
+    for (const [account, expected] of [
+      ["front", workflowFront],
+      ["store", workflowStore],
+    ] as const) {
+      const credential = await daemonCredential(space, "workflow", account, scope);
+      await expectHeld(credential, expected(who(credential, "lab")));
+    }
+    const journal = await daemonCredential(space, "run-journal", "store", { ...scope, runId: "mine" });
+    await expectHeld(journal, runJournal(who(journal, "lab"), "mine"));
   });
 
   test("W9.14 PF.01 ledger", async () => {

@@ -1,0 +1,84 @@
+/** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`. */
+import type { Command } from "commander";
+import { parseDuration } from "../../../shared/language/library/duration.ts";
+import { Exit, UsageError } from "../../exit.ts";
+import { jsonArgument } from "../../json-argument.ts";
+import { oneLine, plural } from "../../output/text.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { type Identity, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { loadProgram } from "./program-file.ts";
+import { runItem } from "./progress.ts";
+
+export function registerControl(run: Command): void {
+  const answerCommand = run
+    .command("answer <run> [checkpoint]")
+    .description("Answer a checkpoint. Its name is needed only if several are open.")
+    .option("--value <json>", 'the answer: JSON, @FILE, or - for standard input (default: {"approved":true})');
+  handle(answerCommand, answer);
+  const cancelCommand = run
+    .command("cancel <run>")
+    .description("End a run, stop its steps and despawn its agents.")
+    .option("--reason <text>", "why, for the run's record");
+  handle(cancelCommand.option(...OPERATOR_OPTION), cancel);
+  handle(
+    run
+      .command("resume <run>")
+      .description("Continue a paused run.")
+      .option(...OPERATOR_OPTION),
+    resume,
+  );
+  const migrateCommand = run
+    .command("migrate <run> <file>")
+    .description("Replace the program of an unfinished run.")
+    .option("--dry-run", "only check that the program agrees with the recorded steps")
+    .option("--override <keys...>", "allow the program to drop these spawns or answered checkpoints");
+  handle(migrateCommand, migrate);
+  const pruneCommand = run
+    .command("prune")
+    .description("Delete the finished runs of every owner. Needs the operator's credential.")
+    .requiredOption("--older-than <age>", "time since a run ended, such as 30d or 12h");
+  handle(pruneCommand, prune);
+}
+
+async function answer(invocation: Invocation<{ value?: string }>, runId = "", step?: string): Promise<void> {
+  const value = await jsonArgument("--value", invocation.options.value);
+  const answered = await withRuns(invocation, (runs) => runs.answer(runId, { step, value }));
+  invocation.out.item({ kind: "answered", ...answered }, `Answered. Run ${runId} continues.`);
+}
+
+async function cancel(invocation: Invocation<Identity & { reason?: string }>, runId = ""): Promise<void> {
+  const run = await withRuns(invocation, (runs) => runs.cancel(runId, invocation.options.reason));
+  invocation.out.item(runItem(run), `Cancelled run ${runId}. Its steps and agents are being stopped.`);
+}
+
+async function resume(invocation: Invocation<Identity>, runId = ""): Promise<void> {
+  invocation.out.item(runItem(await withRuns(invocation, (runs) => runs.resume(runId))), `Resumed run ${runId}.`);
+}
+
+async function migrate(
+  invocation: Invocation<{ dryRun?: boolean; override?: string[] }>,
+  runId = "",
+  file = "",
+): Promise<Exit> {
+  const { options, out } = invocation;
+  const program = loadProgram(file, out);
+  if (program === undefined) return Exit.Refused;
+  const args = { source: program.source, dryRun: options.dryRun, overrides: options.override };
+  const result = await withRuns(invocation, (runs) => runs.migrate(runId, args));
+  out.item(
+    { kind: "migrated", ...result },
+    ...result.orphans.map((key) => `The new program does not reach ${oneLine(key)}.`),
+    `Run ${runId} ${result.applied ? "now uses" : "can be migrated to"} ${oneLine(file)}.`,
+  );
+  return Exit.Done;
+}
+
+async function prune(invocation: Invocation<{ olderThan: string }>): Promise<void> {
+  const { options, out } = invocation;
+  const ageMs = parseDuration(options.olderThan);
+  if (Number.isNaN(ageMs)) throw new UsageError("--older-than takes a time such as 30d, 12h or 10m");
+  const pruned = await withRuns({ ...invocation, options: { ...options, operator: true } }, (runs) =>
+    runs.prune(ageMs),
+  );
+  out.item({ kind: "pruned", pruned }, `Deleted ${plural(pruned, "finished run")}.`);
+}

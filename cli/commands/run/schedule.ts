@@ -1,0 +1,75 @@
+/** `cotal run schedule`: starts runs on a cron schedule. */
+import { basename, parse } from "node:path";
+import type { Command } from "commander";
+import { sanitizeToken } from "../../../shared/protocol/base/channels.ts";
+import type { Schedule } from "../../../shared/protocol/run/shapes.ts";
+import { Exit } from "../../exit.ts";
+import { jsonArgument } from "../../json-argument.ts";
+import { examples } from "../../output/help.ts";
+import type { Item } from "../../output/output.ts";
+import { oneLine, tableWithHeader } from "../../output/text.ts";
+import { isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { type Identity, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { loadProgram } from "./program-file.ts";
+import { INPUT_OPTION } from "./start.ts";
+
+type SetOptions = { cron: string; name?: string; timeZone?: string; input?: string; overlap?: boolean };
+
+export function registerSchedule(run: Command): void {
+  const schedule = run.command("schedule").description("Start runs on a cron schedule.");
+  const setCommand = schedule
+    .command("set <file>")
+    .description("Create or replace a schedule. It stores a copy of the program.")
+    .requiredOption("--cron <expression>", "when to start a run: five fields, or six starting with seconds")
+    .option("--name <name>", "name of the schedule (default: the file's name without its extension)")
+    .option("--time-zone <zone>", "an IANA time zone, such as Europe/Berlin (default: this machine's)")
+    .option(...INPUT_OPTION)
+    .option("--overlap", "start a run even while the previous one is unfinished")
+    .addHelpText("after", examples('run schedule set report.js --cron "0 9 * * mon-fri"'));
+  handle(setCommand, set);
+  handle(
+    schedule
+      .command("list")
+      .description("List schedules.")
+      .option(...OPERATOR_OPTION),
+    list,
+  );
+  handle(schedule.command("delete <name>").description("Delete a schedule. Its runs continue."), remove);
+}
+
+const itemOf = (schedule: Schedule): Item => ({ kind: "schedule", ...withIsoTimestamps(schedule, "nextAt") });
+const nextOf = ({ nextAt }: Schedule): string => (nextAt === undefined ? "never" : isoTimestamp(nextAt));
+
+async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  const { cron, overlap, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } = options;
+  const input = await jsonArgument("--input", options.input);
+  const program = loadProgram(file, out);
+  if (program === undefined) return Exit.Refused;
+  const schedule = options.name ?? sanitizeToken(parse(file).name);
+  const args = { schedule, source: program.source, name: basename(file), input, cron, timeZone, overlap };
+  const saved = await withRuns(invocation, (runs) => runs.setSchedule(args));
+  out.item(
+    itemOf(saved),
+    `Saved the schedule ${schedule} (${oneLine(timeZone)}). Its next run starts at ${nextOf(saved)}.`,
+  );
+  return Exit.Done;
+}
+
+async function list(invocation: Invocation<Identity>): Promise<void> {
+  const { out } = invocation;
+  const schedules = await withRuns(invocation, (runs) => runs.schedules());
+  for (const schedule of schedules) out.item(itemOf(schedule));
+  const rows = schedules.map((each) => {
+    const last = each.skipped === undefined ? (each.lastRunId ?? "-") : `skipped: ${each.skipped}`;
+    return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last].map(oneLine);
+  });
+  out.lines(...tableWithHeader(["schedule", "program", "cron", "time zone", "next run", "last run"], rows));
+  if (rows.length === 0) out.note("No schedules. Create one with: cotal run schedule set FILE --cron EXPRESSION");
+}
+
+async function remove(invocation: Invocation<object>, name = ""): Promise<void> {
+  const deleted = await withRuns(invocation, (runs) => runs.deleteSchedule(name));
+  invocation.out.item({ ...itemOf(deleted), deleted: true }, `Deleted the schedule ${name}.`);
+}

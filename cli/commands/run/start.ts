@@ -1,0 +1,73 @@
+/** `cotal run start` and `fork`: start a run and show its progress. */
+import { basename } from "node:path";
+import type { Command } from "commander";
+import type { Runs } from "../../../shared/client/runs/types.ts";
+import type { Started } from "../../../shared/protocol/run/shapes.ts";
+import { Exit } from "../../exit.ts";
+import { jsonArgument } from "../../json-argument.ts";
+import { examples } from "../../output/help.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { withRuns } from "./connect.ts";
+import { loadProgram } from "./program-file.ts";
+import { followRun, runItem } from "./progress.ts";
+
+type Options = { readonly key?: string; readonly detach?: boolean };
+
+export const INPUT_OPTION = [
+  "--input <json>",
+  "the value of cotal.input: JSON, @FILE, or - for standard input",
+] as const;
+
+export function registerStart(run: Command): void {
+  const startCommand = run
+    .command("start <file>")
+    .description("Start a run and show its progress until it ends.")
+    .option(...INPUT_OPTION)
+    .option("--seed <text>", "seed for random(), randomInt() and pick()")
+    .addHelpText(
+      "after",
+      examples("run start review.js", "run start review.js --input @task.json --key pr-42 --detach"),
+    );
+  const forkCommand = run
+    .command("fork <run> <step>")
+    .description("Start a new run that reuses a run's results from before a step, given by its name or key.")
+    .option("--file <file>", "use this program instead of the run's");
+  for (const command of [startCommand, forkCommand]) {
+    command
+      .option("--key <key>", "makes the command safe to repeat: the same key gives the same run")
+      .option("-d, --detach", "print the run's id and return at once");
+  }
+  handle(startCommand, start);
+  handle(forkCommand, fork);
+}
+
+async function start(invocation: Invocation<Options & { input?: string; seed?: string }>, file = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  const input = await jsonArgument("--input", options.input);
+  const program = loadProgram(file, out);
+  if (program === undefined) return Exit.Refused;
+  const args = { source: program.source, name: basename(file), input, key: options.key, seed: options.seed };
+  return withRuns(invocation, async (runs) => report(invocation, runs, await runs.start(args)));
+}
+
+async function fork(invocation: Invocation<Options & { file?: string }>, runId = "", step = ""): Promise<Exit> {
+  const { file, key } = invocation.options;
+  const source = file === undefined ? undefined : loadProgram(file, invocation.out)?.source;
+  if (file !== undefined && source === undefined) return Exit.Refused;
+  return withRuns(invocation, async (runs) => report(invocation, runs, await runs.fork(runId, { step, source, key })));
+}
+
+async function report({ options, out }: Invocation<Options>, runs: Runs, started: Started): Promise<Exit> {
+  const { runId, created, state } = started;
+  const output = state === "completed" ? (await runs.get(runId)).output : null;
+  out.item(
+    { ...runItem(started), output },
+    created ? `Started run ${runId}.` : `This key already started run ${runId}.`,
+  );
+  if (options.detach === true) {
+    out.note(`Follow it with: cotal run show ${runId} --follow`);
+    return Exit.Done;
+  }
+  out.note("The run continues if you press Ctrl-C.");
+  return followRun(runs, runId, out);
+}

@@ -1,0 +1,27 @@
+/** Finds workflow runs that are paused, or that keep meeting a fault. */
+import { isCode } from "../../shared/broker/errors.ts";
+import { runsOf } from "../../shared/client/runs/runs.ts";
+import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { ErrorCode } from "../../shared/protocol/base/errors.ts";
+import type { Rail } from "../connection/operator.ts";
+
+const MAX_LISTED = 10;
+
+export async function workflowFindings(rail: Rail): Promise<readonly Finding[]> {
+  const page = await runsOf(rail)
+    .list({ stuck: true, limit: MAX_LISTED })
+    .catch((error: unknown) => {
+      // The host is optional, and an earlier version's operator credential cannot call it.
+      if (isCode(error, ErrorCode.Unavailable) || isCode(error, ErrorCode.PermissionDenied))
+        return { runs: [], total: 0 };
+      throw error;
+    });
+  const warning = (message: string, next: string): Finding => ({ check: "workflows", level: "warning", message, next });
+  const findings = page.runs.map(({ runId, name, state, error }) =>
+    state === "paused"
+      ? warning(`run ${runId} (${name}) is paused: ${error?.message}`, error?.next ?? `see cotal run show ${runId}`)
+      : warning(`run ${runId} (${name}) is being retried after repeated faults`, "read the workflow host's log"),
+  );
+  if (page.total <= MAX_LISTED) return findings;
+  return [...findings, warning(`${page.total - MAX_LISTED} more runs are stuck`, "see cotal run list --operator")];
+}

@@ -1,0 +1,28 @@
+/** The handlers of the `workflow` endpoint. */
+import { WORKFLOW_CLUSTER } from "../../../shared/protocol/run/contract.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import type { HostContext } from "../context.ts";
+import { answerRun, cancelRun, resumeRun } from "./control.ts";
+import { listRuns, listSteps, showRun } from "./inspect.ts";
+import { migrateRun } from "./migrate.ts";
+import { pruneRuns } from "./prune.ts";
+import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
+import { forkRun, startRun } from "./start.ts";
+
+export function workflowHandlers(host: HostContext): HandlerTable {
+  return handlersOf(WORKFLOW_CLUSTER, {
+    "run-start": (args, { caller }) => startRun(host, { ...args, starter: { ...caller.principal, uid: caller.uid } }),
+    "run-fork": (args, { caller }) => forkRun(host, caller, args),
+    "run-list": (args, { caller }) => listRuns(host, caller, args),
+    "run-show": (args, { caller }) => showRun(host, caller, args),
+    "run-steps": (args, { caller }) => listSteps(host, caller, args),
+    "run-answer": (args, { caller }) => answerRun(host, caller, args),
+    "run-cancel": ({ runId, reason }, { caller }) => cancelRun(host, caller, runId, reason),
+    "run-resume": ({ runId }, { caller }) => resumeRun(host, caller, runId),
+    "run-migrate": (args, { caller }) => migrateRun(host, caller, args),
+    "run-prune": ({ olderThanMs }) => pruneRuns(host, olderThanMs),
+    "schedule-set": (args, { caller }) => setSchedule(host, caller, args),
+    "schedule-list": async (_, { caller }) => ({ schedules: await listSchedules(host, caller) }),
+    "schedule-delete": ({ schedule }, { caller }) => deleteSchedule(host, caller, schedule),
+  });
+}

@@ -1,0 +1,110 @@
+/** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
+import { type StepView, describeSteps, foldJournal } from "../../../shared/language/index.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type * as shape from "../../../shared/protocol/run/shapes.ts";
+import type { HostContext } from "../context.ts";
+import { readJournal } from "../store/journal-reader.ts";
+import { readProgram, readRunState } from "../store/programs.ts";
+import { waitForRow } from "../store/run-table.ts";
+import { accessOf, requireRun } from "./access.ts";
+
+const DEFAULT_PAGE = 50;
+const STUCK_FAILURES = 5;
+/** A page ends with the step that exceeds this size. */
+const PAGE_BYTES = 192 * 1024;
+
+/** Sorts by creation time, and is unique. */
+const cursorOf = ({ createdAt, runId }: RunRow): string => `${String(createdAt).padStart(16, "0")}.${runId}`;
+
+export async function listRuns(host: HostContext, caller: Caller, args: shape.ListArgs): Promise<shape.RunPage> {
+  const { states, name = "", schedule, createdAfter = -1, limit = DEFAULT_PAGE, cursor } = args;
+  const [maySee] = await Promise.all([accessOf(host, caller), host.table.catchUp()]);
+  const matches = host.table
+    .all()
+    .filter((row) => maySee(row.startedBy) && row.createdAt > createdAfter && row.name.includes(name))
+    .filter((row) => schedule === undefined || row.schedule === schedule)
+    .filter((row) => args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES)
+    .filter((row) => states?.includes(summariseRun(row).state) ?? true);
+  const remaining = matches
+    .filter((row) => cursor === undefined || cursorOf(row) < cursor)
+    .toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1));
+  const last = remaining.length > limit ? remaining[limit - 1] : undefined;
+  return { runs: remaining.slice(0, limit).map(summariseRun), total: matches.length, cursor: last && cursorOf(last) };
+}
+
+export async function showRun(host: HostContext, caller: Caller, args: shape.ShowArgs): Promise<shape.Run> {
+  const { store, table, stopping } = host;
+  const { runId, waitMs: timeoutMs } = args;
+  const first = await requireRun(host, caller, runId);
+  const hasStopped = ({ end, paused }: RunRow): boolean => end !== undefined || paused !== undefined;
+  if (timeoutMs !== undefined) await waitForRow(table, runId, hasStopped, { timeoutMs, signal: stopping });
+  const row = table.cached(runId) ?? first;
+  const [output, log, program] = await Promise.all([
+    row.end?.state === "completed"
+      ? store.workflow.read(workflowKey.output(runId, row.programHash), OutputRow)
+      : undefined,
+    store.workflow.read(workflowKey.log(runId), LogRow),
+    args.program === true ? readProgram(store, row) : undefined,
+  ]);
+  return {
+    ...summariseRun(row),
+    output: output?.value.output ?? null,
+    stopping: row.end !== undefined && row.cleanedUp !== true,
+    log: log?.value.lines ?? [],
+    program,
+  };
+}
+
+export async function listSteps(host: HostContext, caller: Caller, args: shape.StepsArgs): Promise<shape.StepPage> {
+  const { state, limit = DEFAULT_PAGE, cursor = 0 } = args;
+  const row = await requireRun(host, caller, args.runId);
+  const { views, position } = await readSteps(host, row, args.changedAfter);
+  const matches = views
+    .map((view, index) => ({ index, step: stepOf(view, row) }))
+    .filter(({ step }) => state === undefined || step.state === state);
+  const page: shape.StepPage = { steps: [], total: matches.length, position };
+  let bytes = 0;
+  for (const { index, step } of matches) {
+    if (index < cursor) continue;
+    if (page.steps.length === limit || bytes > PAGE_BYTES) return { ...page, cursor: index };
+    page.steps.push(step);
+    bytes += Buffer.byteLength(JSON.stringify(step));
+  }
+  return page;
+}
+
+/** The journal stores only a hash of each input, so the inputs come from replaying the program. */
+async function readSteps(
+  host: HostContext,
+  row: RunRow,
+  after: number | undefined,
+): Promise<{ readonly views: readonly StepView[]; readonly position: number }> {
+  if (after === undefined) {
+    const run = await readRunState(host.store, row);
+    return { views: await describeSteps(host.compile(run.source, row.name), run), position: run.position };
+  }
+  const { entries, lastSeq } = await readJournal(host.store, row.runId, { after });
+  return { views: [...foldJournal(entries)].map(([key, entry]) => ({ key, entry })), position: lastSeq };
+}
+
+function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {
+  const { kind, name, scope, status, result, error, startedAt, endedAt } = entry;
+  const limitMs = isObject(input) ? (input["duration"] ?? input["timeout"] ?? input["deadline"]) : undefined;
+  return {
+    key,
+    depth: scope.split("/b:").length - 1,
+    kind,
+    name: name || undefined,
+    // A revoked run cannot record that its steps were stopped.
+    state: status ?? (cleanedUp === true ? "cancelled" : "pending"),
+    line,
+    input,
+    result,
+    error: error && { code: error.code, message: error.message },
+    startedAt,
+    endedAt,
+    deadline: typeof limitMs === "number" ? Math.ceil(startedAt + limitMs) : undefined,
+  };
+}

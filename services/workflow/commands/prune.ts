@@ -1,0 +1,50 @@
+/**
+ * Deletes finished runs: their journal, program, output, log and start key. The small wire records remain.
+ *
+ * Invariant: a run's row is replaced last, so a prune that was interrupted is completed by the next one.
+ */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { apiRequest } from "../../../shared/broker/api.ts";
+import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { journalSubject } from "../../../shared/protocol/run/records.ts";
+import { StartRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+
+const BATCH = 200;
+const CONCURRENCY = 4;
+
+/** Deletes one batch, and reports how many more runs are old enough. */
+export async function pruneRuns(
+  host: HostContext,
+  olderThanMs: number,
+): Promise<{ pruned: number; remaining: number }> {
+  const { table, store } = host;
+  await table.catchUp();
+  const cutoff = host.now() - olderThanMs;
+  const old = table.all().filter(({ end, cleanedUp }) => cleanedUp === true && end !== undefined && end.at <= cutoff);
+  const batch = old.slice(0, BATCH);
+  if (batch.length === 0) return { pruned: 0, remaining: 0 };
+  const connection = await host.connectPruner();
+  const purge = (stream: string, request: object) =>
+    apiRequest(connection.nc, jsApi.streamPurge(stream), "prune a run", request);
+  const { name: bucket } = store.workflow;
+  try {
+    await mapConcurrent(batch, CONCURRENCY, async ({ runId, startId }) => {
+      const start = startId === undefined ? undefined : await store.workflow.read(workflowKey.start(startId), StartRow);
+      // Once freed, the key may be bound to a new run, so only this revision is deleted.
+      if (startId !== undefined && start?.value.runId === runId) {
+        await purge(bucketStream(bucket), {
+          filter: kvKey(bucket, workflowKey.start(startId)),
+          seq: start.revision + 1,
+        });
+      }
+      await purge(spaceNames(store.space).wfj, { filter: journalSubject(store.space, runId) });
+      await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.data(runId)) });
+      await table.remove(runId);
+    });
+  } finally {
+    await connection.close();
+  }
+  return { pruned: batch.length, remaining: old.length - batch.length };
+}

@@ -1,0 +1,150 @@
+/**
+ * Starts runs on a cron schedule.
+ *
+ * Invariants
+ * 1. Every host fires every tick, with the tick's time as the start key, so a tick starts at most one run.
+ * 2. A schedule moves to its next tick only afterwards, so a crash repeats a tick and never loses it.
+ * 3. Ticks that were missed during an outage start one run between them.
+ */
+import { Cron } from "croner";
+import { z } from "zod";
+import { isConflict, retryOnConflict } from "../../../shared/broker/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { ScheduleRow, type Wake, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { Schedule, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
+import type { HostContext } from "../context.ts";
+import { isRejection } from "../effects/failures.ts";
+import { accessOf } from "./access.ts";
+import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
+
+const MAX_PER_OWNER = 100;
+const WRITE_ATTEMPTS = 8;
+
+/** A deleted schedule leaves this row, so that other hosts see the change. */
+const DELETED = { v: 1, deleted: true };
+const StoredSchedule = z.union([ScheduleRow, z.object({ deleted: z.literal(true) }).transform(() => undefined)]);
+
+/** Returns `undefined` if the expression has no later tick. */
+export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">, after: number): number | undefined {
+  try {
+    return new Cron(cron, { timezone: timeZone }).nextRun(new Date(after))?.getTime();
+  } catch {
+    throw badRequest(
+      `the cron expression ${JSON.stringify(cron)} or the time zone ${JSON.stringify(timeZone)} is invalid`,
+      'use an expression such as "0 9 * * mon-fri" and a zone such as Europe/Berlin',
+    );
+  }
+}
+
+export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetArgs): Promise<Schedule> {
+  const { schedule, source, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
+  host.compile(source, name);
+  checkInput(input);
+  const nextAt = nextTick({ cron, timeZone }, host.now());
+  if (nextAt === undefined) throw badRequest("the cron expression matches no future time", "check its day and month");
+  const createdBy = dotForm(caller.principal);
+  const row: ScheduleRow = {
+    v: 1,
+    schedule,
+    name,
+    createdBy,
+    cron,
+    timeZone,
+    overlap,
+    nextAt,
+    program: { source, input },
+  };
+  const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
+  await replaceSchedule(host, caller, schedule, (current) => {
+    if (current !== undefined || owned.length < MAX_PER_OWNER) return { ...row, lastRunId: current?.lastRunId };
+    throw notExecuted(ErrorCode.ResourceExhausted, `you already have ${MAX_PER_OWNER} schedules`, "delete one first");
+  });
+  return Schedule.parse(row);
+}
+
+export async function deleteSchedule(host: HostContext, caller: Caller, name: string): Promise<Schedule> {
+  const deleted = await replaceSchedule(host, caller, name, (current) => {
+    if (current !== undefined) return DELETED;
+    throw notExecuted(ErrorCode.NotFound, `you have no schedule ${name}`, "list them with cotal run schedule list");
+  });
+  return Schedule.parse(deleted);
+}
+
+export async function listSchedules(host: HostContext, caller: Caller): Promise<Schedule[]> {
+  const maySee = await accessOf(host, caller);
+  const rows = await host.store.workflow.list(workflowKey.schedulesOf("*"), Schedule);
+  // A row that changes during the listing appears twice.
+  return [...new Map(rows.map(({ key, value }) => [key, value])).values()]
+    .filter(({ createdBy }) => maySee(createdBy))
+    .toSorted((a, b) => a.schedule.localeCompare(b.schedule));
+}
+
+type Change = (current: ScheduleRow | undefined) => object | undefined;
+
+async function replaceSchedule(host: HostContext, caller: Caller, name: string, change: Change) {
+  const mayChange = await accessOf(host, caller);
+  return updateSchedule(host, workflowKey.schedule(caller.principal.owner, name), (current) => {
+    if (current === undefined || mayChange(current.createdBy)) return change(current);
+    throw notExecuted(ErrorCode.PermissionDenied, `the schedule ${name} belongs to another actor`, "use another name");
+  });
+}
+
+/** Returns the previous row. */
+function updateSchedule({ store }: HostContext, key: string, change: Change): Promise<ScheduleRow | undefined> {
+  return retryOnConflict(WRITE_ATTEMPTS, async () => {
+    const found = await store.workflow.read(key, StoredSchedule);
+    const next = change(found?.value);
+    if (next !== undefined) await store.workflow.write(key, next, found?.revision ?? 0);
+    return found?.value;
+  });
+}
+
+/** Returns a function that fires the ticks that are due, and says when to call it again. */
+export function createTicker(host: HostContext): () => Promise<Wake> {
+  const { workflow } = host.store;
+  const filter = workflowKey.schedulesOf("*");
+  const ticks = new Map<string, number>();
+  let readThrough = 0;
+  return async () => {
+    for (const { key, value, revision } of await workflow.list(filter, StoredSchedule.catch(undefined), readThrough)) {
+      if (value?.nextAt === undefined) ticks.delete(key);
+      else ticks.set(key, value.nextAt);
+      readThrough = revision;
+    }
+    for (const [key, at] of ticks) if (at <= host.now()) await fire(host, key);
+    return { at: Math.min(...ticks.values()), watches: [workflow.watch(filter, readThrough)] };
+  };
+}
+
+async function fire(host: HostContext, key: string): Promise<void> {
+  const row = (await host.store.workflow.read(key, StoredSchedule))?.value;
+  if (row?.nextAt === undefined || row.nextAt > host.now()) return;
+  const outcome = await startTick(host, row);
+  await updateSchedule(host, key, (current) => {
+    if (current === undefined) return undefined;
+    if (current.nextAt === row.nextAt) return { ...current, ...outcome, nextAt: nextTick(current, host.now()) };
+    // Another host skipped this tick just before the previous run ended.
+    return outcome.skipped === undefined && current.lastRunId === row.lastRunId
+      ? { ...current, ...outcome }
+      : undefined;
+  });
+}
+
+async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Schedule, "lastRunId" | "skipped">> {
+  const { schedule, name, program, overlap, lastRunId, nextAt } = row;
+  const previous = overlap || lastRunId === undefined ? undefined : await host.table.read(lastRunId);
+  if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
+  const starter = parseDotForm(row.createdBy);
+  if (starter === undefined) return { skipped: "the schedule has no valid creator" };
+  try {
+    const { runId } = await startRun(host, { ...program, name, schedule, starter, key: String(nextAt) });
+    return { lastRunId: runId, skipped: undefined };
+  } catch (thrown) {
+    const error = toCotalError(thrown);
+    if (!isRejection(error) && !isConflict(error)) throw error;
+    host.telemetry.fault("start a scheduled run", error);
+    return { skipped: error.message };
+  }
+}

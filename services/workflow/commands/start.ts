@@ -1,0 +1,163 @@
+/**
+ * Starts and forks runs.
+ *
+ * Invariants
+ * 1. A run exists once its row does. The row is written last, so a host never sees a run without its program.
+ * 2. A start key is bound to a run id first, and every later write is create-only. Repeating a start therefore
+ *    completes the same run.
+ */
+import { randomBytes } from "node:crypto";
+import { retryOnConflict } from "../../../shared/broker/errors.ts";
+import {
+  type JournalEntry,
+  LIMITS,
+  type Pins,
+  foldJournal,
+  planFork,
+  resolvePins,
+} from "../../../shared/language/index.ts";
+import type { RunAdmitArgs } from "../../../shared/protocol/api/identity-shapes.ts";
+import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/protocol/base/canonical.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm, encodeToken } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { type RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
+import { type RunRow, StartRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { ForkArgs, StartArgs, Started } from "../../../shared/protocol/run/shapes.ts";
+import type { HostContext } from "../context.ts";
+import { admitRun } from "../driver/admission.ts";
+import { loadRun } from "../driver/loaded-run.ts";
+import { readJournal } from "../store/journal-reader.ts";
+import { readRunState } from "../store/programs.ts";
+import { requireRun } from "./access.ts";
+
+export const DEFAULT_NAME = "workflow";
+const RUN_ID_LENGTH = 16;
+
+export type NewRun = StartArgs & {
+  readonly starter: RunAdmitArgs["starter"];
+  readonly schedule?: string;
+  readonly fork?: {
+    readonly from: NonNullable<RunSpec["forkedFrom"]>;
+    readonly pins: Pins;
+    readonly journal: (runId: string) => Promise<readonly JournalEntry[]>;
+  };
+};
+
+export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
+  const { source, name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
+  const programHash = host.compile(source, name).hash;
+  checkInput(input);
+  const startedBy = dotForm(starter);
+  const startId = key && derivedId([startedBy, schedule ?? null, key]);
+  let runId = encodeToken(randomBytes(RUN_ID_LENGTH), RUN_ID_LENGTH);
+  if (startId !== undefined) {
+    runId = await bindKey(host, startId, runId, derivedId([programHash, input, seed ?? null, fork?.from ?? null]));
+    const existing = await host.table.read(runId);
+    if (existing !== undefined) return { ...summariseRun(existing), created: false };
+  }
+  const fixed = {
+    runId,
+    name,
+    startedBy,
+    createdAt: host.now(),
+    programHash,
+    startId,
+    schedule,
+    forkedFrom: fork?.from,
+  };
+  const row: RunRow = { v: 1, ...fixed, fencingToken: 0, host: host.id };
+  try {
+    await createRun(host, row, request);
+    return { ...summariseRun(row), created: true };
+  } catch (error) {
+    // A concurrent request with the same key may have created the run.
+    const existing = startId === undefined ? undefined : await host.table.read(runId);
+    if (existing === undefined) throw error;
+    return { ...summariseRun(existing), created: false };
+  }
+}
+
+async function createRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun) {
+  const { runId, createdAt, forkedFrom } = row;
+  if (host.table.unfinished() >= host.settings.maxRuns) {
+    throw notExecuted(
+      ErrorCode.ResourceExhausted,
+      `the space already has ${host.settings.maxRuns} unfinished runs`,
+      "cancel runs that you no longer need, or raise COTAL_WORKFLOW_MAX_RUNS",
+    );
+  }
+  const entries = await fork?.journal(runId);
+  const pins = fork?.pins ?? resolvePins(runId, createdAt, seed === undefined ? {} : { seed });
+  const spec: RunSpec = { v: 1, run: runId, pins, createdAt, forkedFrom };
+  await admitRun(host, { runId, starter });
+  await Promise.all([
+    host.store.workflow.create(workflowKey.program(runId, row.programHash), { source, input }),
+    host.store.records.create(runRecordKey("run", runId, "spec"), spec),
+  ]);
+  if (entries !== undefined) row.fencingToken = await retryOnConflict(3, () => copyJournal(host, row, entries));
+  await host.table.create(row);
+  host.telemetry.started(runId);
+}
+
+export function checkInput(input: unknown): void {
+  const isValid =
+    isBounded(input, MAX_DEPTH - LIMITS.valueDepth + 1) &&
+    nonJsonPath(input, "input") === undefined &&
+    Buffer.byteLength(JSON.stringify(input)) <= LIMITS.valueBytes;
+  if (isValid) return;
+  throw badRequest(
+    `the input must be JSON of at most ${LIMITS.valueBytes / 1024} KiB and ${LIMITS.valueDepth} levels`,
+    "pass a reference to large data, such as a file name or URL",
+  );
+}
+
+/** Returns the run id that the key belongs to. */
+async function bindKey({ store }: HostContext, startId: string, runId: string, fingerprint: string): Promise<string> {
+  if (await store.workflow.create(workflowKey.start(startId), { runId, fingerprint })) return runId;
+  const bound = (await store.workflow.require(workflowKey.start(startId), StartRow)).value;
+  if (bound.fingerprint === fingerprint) return bound.runId;
+  throw notExecuted(
+    ErrorCode.Conflict,
+    `the key belongs to run ${bound.runId}, which has a different program or input`,
+    "use a new key",
+  );
+}
+
+/** Appends the entries that an earlier attempt has not. Returns the fencing token that it used. */
+async function copyJournal(host: HostContext, row: RunRow, entries: readonly JournalEntry[]): Promise<number> {
+  const { activation, entries: copied } = await readJournal(host.store, row.runId);
+  const lastToken = activation?.fencingToken ?? 0;
+  if (copied.length >= entries.length) return lastToken;
+  const run = await loadRun(host, { ...row, fencingToken: lastToken + 1 });
+  try {
+    const { stored, append } = await run.journal();
+    for (const entry of entries.slice(stored.entries.length)) await append(entry);
+    return lastToken + 1;
+  } finally {
+    await run.close();
+  }
+}
+
+/** The fork is admitted for its own caller, not for the parent's starter. */
+export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs): Promise<Started> {
+  const row = await requireRun(host, caller, args.runId);
+  const parent = await readRunState(host.store, row);
+  const { source = parent.source, key } = args;
+  const named = [...foldJournal(parent.journal)].filter(([, entry]) => entry.name === args.step).map(([step]) => step);
+  if (named.length > 1) {
+    throw badRequest(`${named.length} steps are named ${args.step}`, `pass the key of one, such as ${named.at(-1)}`);
+  }
+  const step = named[0] ?? args.step;
+  const journal = async (runId: string) =>
+    (await planFork(host.compile(parent.source, row.name), parent, step, runId)).journal;
+  return startRun(host, {
+    source,
+    key,
+    name: row.name,
+    input: parent.input,
+    starter: { ...caller.principal, uid: caller.uid },
+    fork: { from: { run: row.runId, step }, pins: parent.pins, journal },
+  });
+}

@@ -1,0 +1,37 @@
+/** Settings of the workflow host. */
+import { setting } from "../../shared/daemon/config.ts";
+import { wholeNumber } from "../../shared/daemon/settings.ts";
+import { defineServiceConfig } from "../../shared/service/config.ts";
+
+const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
+
+export const workflowConfig = defineServiceConfig("workflow", DEFAULT_LIMITS, {
+  maxLoaded: setting({
+    env: "COTAL_WORKFLOW_MAX_LOADED",
+    schema: wholeNumber(1, 10_000),
+    default: 128,
+    doc: "Maximum runs per space that one host drives at once. Others wait their turn. Unloaded runs do not count.",
+    example: "512",
+  }),
+  maxRuns: setting({
+    env: "COTAL_WORKFLOW_MAX_RUNS",
+    schema: wholeNumber(1, 1_000_000),
+    default: 50_000,
+    doc: "Maximum unfinished runs per space. Further starts fail with `resource-exhausted`.",
+    example: "1000",
+  }),
+  unloadMs: setting({
+    env: "COTAL_WORKFLOW_UNLOAD_MS",
+    schema: wholeNumber(0, 3_600_000),
+    default: 1000,
+    doc: "Milliseconds that a run may wait before it is unloaded from memory and its connections are closed.",
+    example: "10000",
+  }),
+  retentionDays: setting({
+    env: "COTAL_WORKFLOW_RETENTION_DAYS",
+    schema: wholeNumber(0, 36_500),
+    default: 0,
+    doc: "Days after which a finished run is deleted. 0 keeps it until `cotal run prune`.",
+    example: "30",
+  }),
+});

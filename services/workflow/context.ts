@@ -1,0 +1,45 @@
+/** What the parts of the workflow host share within one space. */
+import type { Connection } from "../../shared/broker/connection/connect.ts";
+import type { Checkpoints } from "../../shared/client/checkpoints/checkpoints.ts";
+import type { Program } from "../../shared/language/index.ts";
+import type { Caller, Incarnation } from "../../shared/protocol/endpoint/grammar.ts";
+import type { RunIdentities } from "../../shared/service/managed-identities.ts";
+import type { SpaceScope } from "../../shared/service/scope.ts";
+import type { Writer } from "../../shared/broker/storage/write.ts";
+import type { RunTable } from "./store/run-table.ts";
+import type { Store } from "./store/store.ts";
+import type { Watcher } from "./store/watcher.ts";
+import type { Telemetry } from "./telemetry.ts";
+
+export type HostSettings = {
+  readonly maxLoaded: number;
+  readonly maxRuns: number;
+  readonly unloadMs: number;
+  /** 0 keeps finished runs. */
+  readonly retentionDays: number;
+  /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
+  readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
+};
+
+export type HostContext = {
+  /** Names this process in a run's row. It is never reused. */
+  readonly id: string;
+  readonly me: Caller;
+  readonly incarnation: Incarnation;
+  readonly settings: HostSettings;
+  /** Aborts when the space starts to close. */
+  readonly stopping: AbortSignal;
+  /** The broker's clock in epoch milliseconds, so that all hosts agree on deadlines. */
+  readonly now: () => number;
+  readonly store: Store;
+  readonly table: RunTable;
+  readonly watcher: Watcher;
+  readonly telemetry: Telemetry;
+  readonly identities: RunIdentities;
+  readonly checkpoints: Checkpoints;
+  /** Validates and compiles a program, using a cache. */
+  readonly compile: (source: string, name: string) => Program;
+  readonly connect: SpaceScope["connectForTask"];
+  /** Opens a connection that may purge journals and rows. The caller closes it. */
+  readonly connectPruner: () => Promise<Connection>;
+};

@@ -1,0 +1,89 @@
+/**
+ * Admits runs and checks their permissions (§14).
+ *
+ * Invariants
+ * 1. An admission is written once, before the run exists. Resuming or migrating never widens it.
+ * 2. A run may do only what both its admission and its starter's current grant allow.
+ * 3. Once a starter is seen to have lost the capability `run`, the run is revoked for good.
+ */
+import { z } from "zod";
+import { isCode } from "../../../shared/broker/errors.ts";
+import { covers } from "../../../shared/protocol/base/channels.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
+import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import type { RunAdmitArgs } from "../../../shared/protocol/api/identity-shapes.ts";
+import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { Admission, admissionKey } from "../../../shared/protocol/run/records.ts";
+import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import type { RunLogin } from "../../../shared/service/managed-identities.ts";
+import type { HostContext } from "../context.ts";
+import type { Store } from "../store/store.ts";
+
+/** Ends the run. A program cannot catch it. */
+export class RunRevoked extends CotalError {
+  constructor() {
+    super(ErrorCode.PermissionDenied, "the run was revoked because its starter may no longer run workflows", {
+      outcome: Outcome.NotExecuted,
+      next: "fork the run as an actor that has the capability run",
+    });
+  }
+}
+
+/** Safe to repeat. `restoredBy` names who resumes the run after a restore. */
+export async function admitRun(host: HostContext, request: RunAdmitArgs, restoredBy?: string): Promise<void> {
+  const { owner, actor, uid, starter, ceiling, revision } = await host.identities.admit(request);
+  const admission: Admission = {
+    version: 1,
+    space: host.store.space,
+    endpoint: EndpointName.Workflow,
+    runId: request.runId,
+    instanceId: host.incarnation.instanceId,
+    caller: starter,
+    identity: { owner, actor, uid },
+    ceiling,
+    provenance:
+      restoredBy === undefined
+        ? { kind: "issued", ref: starter, resolvedRevision: revision }
+        : { kind: "operator", by: restoredBy, reason: "restored from a backup" },
+    admittedAt: host.now(),
+  };
+  await host.store.admission.create(admissionKey("admission", request.runId), admission);
+}
+
+export async function readAdmission({ admission }: Store, { runId, restored }: RunRow): Promise<Admission> {
+  return (await admission.require(admissionKey(restored === true ? "restored" : "admission", runId), Admission)).value;
+}
+
+export async function assertNotRevoked({ admission }: Store, runId: string): Promise<void> {
+  if ((await admission.read(admissionKey("revoked", runId), z.unknown())) !== undefined) throw new RunRevoked();
+}
+
+export async function recordRevocation({ store, now }: HostContext, runId: string): Promise<void> {
+  await store.admission.create(admissionKey("revoked", runId), { version: 1, runId, revokedAt: now() });
+}
+
+/** Logs in to the store account with a `takeoverId`, and otherwise to the front account. */
+export async function logInAsRun(host: HostContext, runId: string, takeoverId?: string): Promise<RunLogin> {
+  await assertNotRevoked(host.store, runId);
+  try {
+    return await host.identities.login({ runId, takeoverId });
+  } catch (error) {
+    throw isCode(error, ErrorCode.PermissionDenied) ? new RunRevoked() : error;
+  }
+}
+
+export type ChannelAccess = Readonly<Record<"mayRead" | "mayPost", (channel: string) => boolean>>;
+
+/** Reads what the run may do now, or throws `RunRevoked`. The broker checks posts against the current grant too. */
+export async function checkAdmission(store: Store, { runId, caller, ceiling }: Admission): Promise<ChannelAccess> {
+  const [starter] = await Promise.all([
+    store.acl.read(ledgerKey.acl(caller, caller.uid), AclRow),
+    assertNotRevoked(store, runId),
+  ]);
+  if (starter?.value.capabilities?.includes(CapabilityName.Run) !== true) throw new RunRevoked();
+  return {
+    mayRead: (channel) => covers(ceiling.allowSubscribe, channel) && covers(starter.value.allowSubscribe, channel),
+    mayPost: (channel) => covers(ceiling.allowPublish, channel),
+  };
+}

@@ -1,0 +1,68 @@
+/** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
+import { type JournalEntry, foldJournal, keyOf } from "../../../shared/language/index.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { runRecordKey } from "../../../shared/protocol/run/records.ts";
+import type { RunEnd, RunRow } from "../../../shared/protocol/run/rows.ts";
+import { z } from "zod";
+import { despawnAgents } from "../effects/agents.ts";
+import { stopStep } from "../effects/dispatcher.ts";
+import { readJournal } from "../store/journal-reader.ts";
+import type { JournalWriter } from "../store/journal-writer.ts";
+import { RunRevoked } from "./admission.ts";
+import type { LoadedRun } from "./loaded-run.ts";
+
+const CONCURRENCY = 8;
+
+type OpenJournal = Pick<JournalWriter, "stored"> & Partial<Pick<JournalWriter, "append">>;
+
+/** Returns the fields with which to release the run. A failed run keeps its agents, so that they can be inspected. */
+export async function cleanUp(run: LoadedRun, end: RunEnd): Promise<Partial<RunRow>> {
+  const journal = await openJournal(run);
+  await cancelPending(run, journal, () => true);
+  if (end.state !== "failed") await despawnAgents({ ...run, entries: journal.stored.entries });
+  await run.writeStatus(end.state === "completed" ? "completed" : "failed");
+  await run.close();
+  await run.host.identities.retire({ runId: run.row.runId });
+  return { cleanedUp: true, retry: undefined };
+}
+
+/** Without an identity, or with a damaged journal, steps are stopped but that is not recorded. */
+async function openJournal(run: LoadedRun): Promise<OpenJournal> {
+  try {
+    return await run.journal();
+  } catch (error) {
+    if (!(error instanceof RunRevoked) && !isCode(error, ErrorCode.FailedPrecondition)) throw error;
+    return { stored: await readJournal(run.host.store, run.row.runId, { skipDamage: true }) };
+  }
+}
+
+/** Cancels the pending steps that the latest migration dropped, and records that it has been applied. */
+export async function finishMigration(run: LoadedRun): Promise<void> {
+  const { migration, runId } = run.row;
+  if (migration === undefined) return;
+  const { records } = run.host.store;
+  const journal = await run.journal();
+  // The new program may reach a dropped step again later, so only entries from before the migration are cancelled.
+  const earlier = new Set(journal.stored.entries.slice(0, migration.entries));
+  await cancelPending(run, journal, (entry) => earlier.has(entry) && migration.dropped.includes(keyOf(entry)), {
+    dropped: true,
+  });
+  const spec = await records.require(runRecordKey("migration", runId, migration.id, "spec"), z.unknown());
+  const status = { v: 1, appliedAt: run.host.now(), by: migration.by, observedSpecRevision: spec.revision };
+  await records.create(runRecordKey("migration", runId, migration.id, "status"), status);
+}
+
+async function cancelPending(
+  run: LoadedRun,
+  { stored: { entries }, append }: OpenJournal,
+  isSelected: (entry: JournalEntry) => boolean,
+  fields: Partial<JournalEntry> = {},
+): Promise<void> {
+  const pending = [...foldJournal(entries).values()].filter((entry) => entry.state === "pending" && isSelected(entry));
+  await mapConcurrent(pending.toReversed(), CONCURRENCY, async (entry) => {
+    await stopStep({ ...run, entries }, entry);
+    await append?.({ ...entry, ...fields, state: "settled", status: "cancelled", endedAt: run.host.now() });
+  });
+}

@@ -1,0 +1,83 @@
+/**
+ * Claims a run, advances it as far as it can go, and releases it.
+ *
+ * Invariants
+ * 1. A host changes a run's row only while the row has the fencing token of its claim.
+ * 2. The first `end` written to the row is final. It is written before the cleanup, which any host can repeat.
+ * 3. A fault of the host never fails a run. The run is retried with backoff, or paused if retrying cannot help.
+ */
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { type RunEnd, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+import { RETRY_BACKOFF, runErrorOf } from "../effects/failures.ts";
+import { RunRevoked } from "./admission.ts";
+import { cleanUp, finishMigration } from "./clean-up.ts";
+import { executeRun } from "./execute.ts";
+import { type LoadedRun, loadRun } from "./loaded-run.ts";
+import { endAsRevoked } from "./revocations.ts";
+
+/** `seen` is the row that made the run due. Nothing happens if another host has claimed the run since. */
+export async function driveRun(host: HostContext, seen: RunRow): Promise<void> {
+  const claimed = await host.table.update(seen.runId, (row) => {
+    if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
+    const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
+    if (isHeld && row.host === undefined) return undefined;
+    const heldUntil = isHeld ? row.heldUntil : undefined;
+    return { host: host.id, fencingToken: row.fencingToken + 1, wake: undefined, heldUntil };
+  });
+  if (claimed === undefined) return;
+  if (seen.host !== undefined && seen.host !== host.id) host.telemetry.tookOver(seen.runId);
+  const fields = await advance(host, claimed).catch((error: unknown) => afterFault(host, claimed, error));
+  await host.table.update(claimed.runId, (row) => {
+    if (row.fencingToken !== claimed.fencingToken) return undefined;
+    // A run that ended meanwhile needs its cleanup now, whatever it was about to wait for.
+    const needsCleanup = row.end !== undefined && claimed.end === undefined && fields.cleanedUp !== true;
+    return { ...(needsCleanup ? {} : fields), host: undefined };
+  });
+}
+
+/** Returns the fields with which to release the run. */
+async function advance(host: HostContext, row: RunRow): Promise<Partial<RunRow>> {
+  const run = await loadRun(host, row);
+  try {
+    if (row.end !== undefined) return await cleanUp(run, row.end);
+    await finishMigration(run);
+    const stop = await executeRun(run);
+    if (stop.kind === "released") {
+      await run.writeStatus("released");
+      return { retry: undefined, migration: undefined, ...stop.fields };
+    }
+    if (stop.output !== null) await storeOutput(run, stop.output);
+    const ended = await endRun(host, row, stop.end);
+    return ended === undefined ? {} : await cleanUp(run, stop.end);
+  } finally {
+    await run.close();
+  }
+}
+
+/** An output exists already if an earlier driver crashed before it ended the run. */
+async function storeOutput({ host, row }: LoadedRun, output: unknown): Promise<void> {
+  await host.store.workflow.create(workflowKey.output(row.runId, row.programHash), { output });
+}
+
+async function endRun(host: HostContext, claimed: RunRow, end: RunEnd): Promise<RunRow | undefined> {
+  const ended = await host.table.update(claimed.runId, (row) =>
+    row.fencingToken === claimed.fencingToken && row.end === undefined ? { end } : undefined,
+  );
+  if (ended !== undefined) host.telemetry.ended(ended.runId, end);
+  return ended;
+}
+
+async function afterFault(host: HostContext, row: RunRow, thrown: unknown): Promise<Partial<RunRow>> {
+  const error = runErrorOf(toCotalError(thrown));
+  if (thrown instanceof RunRevoked && row.end === undefined) {
+    await endAsRevoked(host, row, thrown);
+    return {};
+  }
+  host.telemetry.fault("drive a run", thrown, row.runId);
+  const isPermanent = error.code === ErrorCode.FailedPrecondition || error.code === ErrorCode.BadRequest;
+  if (isPermanent && row.end === undefined) return { paused: error };
+  const failures = row.retry?.failures ?? 0;
+  return { wake: { at: host.now() + backoffDelay(RETRY_BACKOFF, failures) }, retry: { failures: failures + 1, error } };
+}

@@ -1,0 +1,105 @@
+/**
+ * Runs a loaded run's program until it ends, has nothing to do but wait, or must give way.
+ *
+ * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts, because a
+ * call that is cut off has an unknown outcome.
+ */
+import { deferred } from "../../../shared/async/deferred.ts";
+import { type Diagnostic, type JournalEntry, type RunResult, execute } from "../../../shared/language/index.ts";
+import type { Json } from "../../../shared/protocol/base/canonical.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { RunEnd, RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import type { RunError } from "../../../shared/protocol/run/shapes.ts";
+import { createDispatcher } from "../effects/dispatcher.ts";
+import { runErrorOf } from "../effects/failures.ts";
+import { readProgram } from "../store/programs.ts";
+import type { LoadedRun } from "./loaded-run.ts";
+import { createRunLog } from "./run-log.ts";
+
+const CHECK_INTERVAL_MS = 25;
+const DRAIN_MS = 5000;
+/** A journal is held in memory while its run is loaded. */
+const MAX_JOURNAL_BYTES = 64 * 1024 * 1024;
+const JOURNAL_FULL: RunError = {
+  code: "L5006",
+  message: "the run's journal has grown beyond 64 MiB",
+  next: "return smaller results from steps, or split the work into several runs",
+};
+/** A run with more watches than this would outgrow its row, so it stays loaded. */
+const MAX_STORED_WATCHES = 1000;
+
+export type Stop =
+  | { readonly kind: "ended"; readonly end: RunEnd; readonly output: Json }
+  | { readonly kind: "released"; readonly fields: Partial<RunRow> };
+
+const GIVE_WAY: Stop = { kind: "released", fields: {} };
+
+export async function executeRun(run: LoadedRun): Promise<Stop> {
+  const { host, row } = run;
+  const [journal, { source, input }] = await Promise.all([run.journal(), readProgram(host.store, row)]);
+  const dispatcher = createDispatcher({ ...run, entries: journal.stored.entries });
+  const log = createRunLog(host, row.runId);
+  const stopped = deferred<void>();
+  let decision: Stop | undefined;
+  let drainUntil: number | undefined;
+
+  const append = (entry: JournalEntry): Promise<void> =>
+    drainUntil !== undefined && entry.kind === "call" && entry.state === "pending"
+      ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
+      : journal.append(entry);
+  const execution = execute(
+    host.compile(source, row.name),
+    { runId: row.runId, pins: run.spec.pins, input, journal: [...journal.stored.entries] },
+    { ...dispatcher.effects, now: host.now, append, log: log.add },
+  );
+  const decide = (): Stop | undefined => {
+    const current = host.table.cached(row.runId);
+    if (current?.fencingToken !== row.fencingToken || current.end !== undefined) return GIVE_WAY;
+    if (journal.stored.bytes > MAX_JOURNAL_BYTES) return failed(JOURNAL_FULL, host.now());
+    if (host.stopping.aborted || current.heldUntil !== undefined) drainUntil ??= host.now() + DRAIN_MS;
+    if (drainUntil !== undefined) {
+      return (journal.isIdle() && !dispatcher.isCalling()) || host.now() > drainUntil ? GIVE_WAY : undefined;
+    }
+    const idle = dispatcher.idleState(execution.waiting());
+    if (idle === undefined || !shouldUnload(idle.wake, idle.since, host.now(), host.settings.unloadMs))
+      return undefined;
+    return { kind: "released", fields: { wake: idle.wake, retry: idle.retry } };
+  };
+  const check = (): void => {
+    decision ??= decide();
+    if (decision === undefined) return;
+    execution.release();
+    stopped.resolve();
+  };
+  const timer = setInterval(check, CHECK_INTERVAL_MS);
+  const stopListening = host.table.onChange(row.runId, () => setImmediate(check));
+  const result = await execution.result;
+  clearInterval(timer);
+  stopListening();
+  await Promise.all([dispatcher.close(), log.flush()]);
+  return result.state === "released" && decision !== undefined ? decision : stopOf(result, host.now());
+}
+
+/** Loading a run again costs a replay, so it stays while a timer is near or a message may still come soon. */
+function shouldUnload({ at = Infinity, watches = [] }: Wake, since: number, now: number, unloadMs: number): boolean {
+  if (at - now <= unloadMs || watches.length > MAX_STORED_WATCHES) return false;
+  return watches.length === 0 || now - since >= unloadMs;
+}
+
+function stopOf(result: RunResult, at: number): Stop {
+  if (result.state === "completed") return { kind: "ended", end: { state: "completed", at }, output: result.output };
+  if (result.state === "cancelled") return GIVE_WAY;
+  if (result.state === "failed") return failed(errorOf(result.error), at);
+  if (result.cause !== undefined) throw toCotalError(result.cause);
+  return { kind: "released", fields: { paused: errorOf(result.error) } };
+}
+
+const failed = (error: RunError, at: number): Stop => ({
+  kind: "ended",
+  end: { state: "failed", at, error },
+  output: null,
+});
+
+function errorOf({ code, message, fix, line, frame }: Diagnostic): RunError {
+  return { ...runErrorOf({ code, message, next: fix }), line, frame };
+}

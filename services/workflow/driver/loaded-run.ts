@@ -1,0 +1,144 @@
+/** A run that this host has claimed: its records, and its own connections, which open on first use. */
+import { randomBytes } from "node:crypto";
+import type { Connection } from "../../../shared/broker/connection/connect.ts";
+import { retryOnConflict } from "../../../shared/broker/errors.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { createGoals } from "../../../shared/client/goals/goals.ts";
+import { createSessionGoals } from "../../../shared/client/goals/session-goals.ts";
+import type { Goals } from "../../../shared/client/goals/types.ts";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import { type Call, callOn } from "../../../shared/client/rpc/caller.ts";
+import { type EndpointClient, createEndpointClient } from "../../../shared/client/rpc/endpoint-client.ts";
+import { createRail } from "../../../shared/client/rpc/rail.ts";
+import { watchDenials } from "../../../shared/client/session/denials.ts";
+import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { generateNonce } from "../../../shared/protocol/base/principals.ts";
+import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+import { type Admission, RunSpec, RunStatus, runRecordKey } from "../../../shared/protocol/run/records.ts";
+import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+import { type JournalWriter, takeOverJournal } from "../store/journal-writer.ts";
+import { logInAsRun, readAdmission } from "./admission.ts";
+
+/** Acts in the space as the run. */
+export type RunClient = {
+  readonly connection: Connection;
+  readonly call: Call;
+  readonly endpoints: EndpointClient;
+  readonly goalsAt: (endpoint: string) => Goals;
+};
+
+export type LoadedRun = {
+  readonly host: HostContext;
+  /** As it was when the run was claimed. */
+  readonly row: RunRow;
+  readonly spec: RunSpec;
+  readonly admission: Admission;
+  /** Takes over the journal on the first call. */
+  readonly journal: () => Promise<JournalWriter>;
+  readonly client: () => Promise<RunClient>;
+  /** Updates the status record, unless a newer driver has written it. */
+  readonly writeStatus: (state: RunStatus["state"]) => Promise<void>;
+  readonly close: () => Promise<void>;
+};
+
+/** Compiled schemas are keyed by digest, so all runs can share them. */
+const validators = createValidators();
+
+export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun> {
+  const { store, now, incarnation } = host;
+  const { runId, fencingToken } = row;
+  const statusKey = runRecordKey("run", runId, "status");
+  const [spec, status, admission] = await Promise.all([
+    store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
+    store.records.read(statusKey, RunStatus),
+    readAdmission(store, row),
+  ]);
+  const driver = { holder: incarnation.instanceId, epoch: incarnation.epoch, fencingToken };
+  const { connect, close } = runConnections(host, runId);
+  let progress: { readonly high: number } = { high: status?.value.journalHigh ?? -1 };
+  let journal: Promise<JournalWriter> | undefined;
+  let client: Promise<RunClient> | undefined;
+
+  const writeStatus: LoadedRun["writeStatus"] = (state) =>
+    retryOnConflict(4, async () => {
+      const current = await store.records.read(statusKey, RunStatus);
+      if (current !== undefined && current.value.fencingToken > fencingToken) return;
+      const position = { observedSpecRevision: spec.revision, journalHigh: progress.high, at: now() };
+      await store.records.write(statusKey, { v: 1, state, ...driver, ...position }, current?.revision ?? 0);
+    });
+  const openJournal = async (): Promise<JournalWriter> => {
+    const connectWriter = async () => {
+      const writer = createWriter(await connect("journal"));
+      return host.settings.wrapJournal?.(writer, runId) ?? writer;
+    };
+    const opened = await takeOverJournal(store, {
+      runId,
+      driver,
+      journalHigh: progress.high,
+      connect: connectWriter,
+      now,
+    });
+    progress = opened.stored;
+    if (row.end === undefined) await writeStatus("running");
+    return opened;
+  };
+  const openClient = async (): Promise<RunClient> => {
+    const connecting = connect("client");
+    const forget = (): void => void (client = undefined);
+    connecting.then(({ closed }) => closed).then(forget, forget);
+    return createClient(await connecting, admission);
+  };
+  return {
+    host,
+    row,
+    spec: spec.value,
+    admission,
+    journal: () => (journal ??= openJournal()),
+    client: () => (client ??= openClient()),
+    writeStatus,
+    close,
+  };
+}
+
+/** `close` also covers connections that are still opening. */
+function runConnections(host: HostContext, runId: string) {
+  const connections: Promise<Connection>[] = [];
+  let isClosed = false;
+  const open = async (purpose: "journal" | "client"): Promise<Connection> => {
+    if (isClosed) throw notExecuted(ErrorCode.Unavailable, "the run has been unloaded");
+    const login = await logInAsRun(host, runId, purpose === "journal" ? generateNonce(randomBytes) : undefined);
+    const connection = await host.connect(`run ${runId} ${purpose}`, login, { kind: "bounded", attempts: 3 });
+    login.renewWhileOpen(connection);
+    return connection;
+  };
+  return {
+    connect: (purpose: "journal" | "client"): Promise<Connection> => {
+      const opening = open(purpose);
+      connections.push(opening);
+      return opening;
+    },
+    close: async (): Promise<void> => {
+      isClosed = true;
+      await Promise.allSettled(connections.splice(0).map(async (opening) => (await opening).close()));
+    },
+  };
+}
+
+function createClient(connection: Connection, { space, identity: { owner, actor, uid } }: Admission): RunClient {
+  const { nc, inboxPrefix } = connection;
+  const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
+  const rail = createRail({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+  const endpoints = createEndpointClient({ rail, validators });
+  const call = callOn(rail);
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
+  const [builtIn, published] = [createGoals({ ...sender, rail }), createSessionGoals({ ...sender, rail }, call)];
+  return {
+    connection,
+    call,
+    endpoints,
+    goalsAt: (endpoint) => (endpoint === EndpointName.Manager ? builtIn : published),
+  };
+}

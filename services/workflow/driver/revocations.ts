@@ -1,0 +1,32 @@
+/** Finds runs whose starter has been revoked. Otherwise a waiting run would notice only when it next wakes. */
+import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+import { runErrorOf } from "../effects/failures.ts";
+import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./admission.ts";
+
+/** Checks each starter's oldest run, and the next only if that one was revoked. A newer run has a newer grant. */
+export async function endRevokedRuns(host: HostContext): Promise<void> {
+  const validStarters = new Set<string>();
+  const unfinished = host.table.all().filter(({ end, restored }) => end === undefined && restored !== true);
+  for (const row of unfinished.toSorted((a, b) => a.createdAt - b.createdAt)) {
+    if (validStarters.has(row.startedBy)) continue;
+    try {
+      await checkAdmission(host.store, await readAdmission(host.store, row));
+      validStarters.add(row.startedBy);
+    } catch (error) {
+      if (!(error instanceof RunRevoked)) throw error;
+      await endAsRevoked(host, row, error);
+    }
+  }
+}
+
+/** Does nothing if the run has ended, which also makes its logins fail. */
+export async function endAsRevoked(host: HostContext, { runId }: RunRow, error: RunRevoked): Promise<void> {
+  if ((await host.table.read(runId))?.end !== undefined) return;
+  await recordRevocation(host, runId);
+  const end = { state: "failed", at: host.now(), error: runErrorOf(error) } as const;
+  const ended = await host.table.update(runId, (row) =>
+    row.end === undefined ? { end, wake: undefined, paused: undefined } : undefined,
+  );
+  if (ended !== undefined) host.telemetry.ended(runId, end);
+}

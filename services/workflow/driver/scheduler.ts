@@ -1,0 +1,121 @@
+/**
+ * Decides when this host drives a run. Every host watches every unfinished run, and the first to claim one drives it.
+ *
+ * Invariants
+ * 1. An unfinished run that is not paused is always being driven, queued, watched for its wake condition, or claimed
+ *    by another host that answers pings. All of this follows from its row, so a restart loses nothing.
+ * 2. Mistaking a host for dead is safe: the journal rejects that host's next append.
+ */
+import { NoRespondersError } from "@nats-io/transport-node";
+import { pollInterval } from "../../../shared/async/timings.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { request } from "../../../shared/broker/connection/requests.ts";
+import { LEASE_TTL_MS } from "../../../shared/broker/leases/lease.ts";
+import { hostPingSubject } from "../../../shared/protocol/run/records.ts";
+import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+import { ANY_RUN } from "../store/run-table.ts";
+import { driveRun } from "./drive.ts";
+
+const PING_INTERVAL_MS = pollInterval(1000);
+/** A host that is connected but silent is dead after this many pings, which together last as long as a lease. */
+const PING_ATTEMPTS = 3;
+const RETRY_MS = 1000;
+
+export type Scheduler = {
+  readonly counts: () => { readonly loaded: number; readonly queued: number };
+  /** Call after `host.stopping` has aborted. Resolves once every run has been released. */
+  readonly stop: () => Promise<void>;
+};
+
+export function startScheduler(host: HostContext): Scheduler {
+  const { table, watcher, stopping } = host;
+  const driving = new Map<string, Promise<void>>();
+  const queued = new Map<string, RunRow>();
+  const watched = new Map<string, () => void>();
+  const peers = watchPeers(host, enqueue);
+
+  function enqueue(row: RunRow): void {
+    queued.set(row.runId, row);
+    startQueued();
+  }
+
+  function startQueued(): void {
+    for (const [runId, row] of queued) {
+      if (stopping.aborted || driving.size >= host.settings.maxLoaded) return;
+      queued.delete(runId);
+      driving.set(runId, drive(row));
+    }
+  }
+
+  async function drive(row: RunRow): Promise<void> {
+    try {
+      await driveRun(host, row);
+    } catch (error) {
+      host.telemetry.fault("drive a run", error, row.runId);
+      await pause(RETRY_MS, stopping);
+    }
+    driving.delete(row.runId);
+    const current = table.cached(row.runId);
+    if (current !== undefined) schedule(current);
+    startQueued();
+  }
+
+  function schedule(row: RunRow): void {
+    const { runId } = row;
+    watched.get(runId)?.();
+    watched.delete(runId);
+    queued.delete(runId);
+    if (stopping.aborted || driving.has(runId) || row.cleanedUp === true || row.paused !== undefined) return;
+    const wake: Wake | undefined = row.heldUntil === undefined ? row.wake : { at: row.heldUntil };
+    if (row.host !== undefined && row.host !== host.id) watched.set(runId, peers.watch(row.host, row));
+    else if (row.host !== undefined || wake === undefined) enqueue(row);
+    else
+      watched.set(
+        runId,
+        watcher.when(wake, () => enqueue(row)),
+      );
+  }
+
+  const stopListening = table.onChange(ANY_RUN, schedule);
+  table.all().forEach(schedule);
+  return {
+    counts: () => ({ loaded: driving.size, queued: queued.size }),
+    stop: async () => {
+      stopListening();
+      for (const stop of watched.values()) stop();
+      await Promise.all(driving.values());
+    },
+  };
+}
+
+/** Answers pings, and pings each other host for as long as it has claimed a run. */
+function watchPeers({ id, store: { nc, space }, stopping }: HostContext, onAbandoned: (row: RunRow) => void) {
+  const claims = new Map<string, Set<RunRow>>();
+  nc.subscribe(hostPingSubject(space, id), { callback: (error, message) => void (error ?? message.respond()) });
+
+  const monitor = async (peer: string, rows: Set<RunRow>): Promise<void> => {
+    for (let misses = 0; misses < PING_ATTEMPTS && rows.size > 0 && !stopping.aborted;) {
+      try {
+        await request(nc, hostPingSubject(space, peer), "", { timeoutMs: Math.ceil(LEASE_TTL_MS / PING_ATTEMPTS) });
+        misses = 0;
+        await pause(PING_INTERVAL_MS, stopping);
+      } catch (error) {
+        misses += error instanceof NoRespondersError ? PING_ATTEMPTS : 1;
+      }
+    }
+    claims.delete(peer);
+    for (const row of rows) onAbandoned(row);
+  };
+
+  return {
+    watch: (peer: string, row: RunRow): (() => void) => {
+      const rows = (claims.get(peer) ?? new Set<RunRow>()).add(row);
+      if (!claims.has(peer)) {
+        claims.set(peer, rows);
+        void monitor(peer, rows);
+      }
+      return () => void rows.delete(row);
+    },
+  };
+}

@@ -1,0 +1,173 @@
+/** The effects that direct agents: `spawn`, `turn`, `ask`, `monitor` and `conclave`. The manager performs them. */
+import { z } from "zod";
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import type { EffectRequest } from "../../../shared/language/types.ts";
+import {
+  AGENT_FAILURE,
+  AgentFailure,
+  AskResult,
+  SpawnArgs,
+  TurnResult,
+} from "../../../shared/protocol/api/manager-shapes.ts";
+import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { checkAdmission } from "../driver/admission.ts";
+import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded } from "./effect.ts";
+import { failedStep, ignoreRejection } from "./failures.ts";
+import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
+import { Carried, markConsumed, noticesFor } from "./notices.ts";
+import { channelDenied } from "./post.ts";
+import { chatPosition } from "./waits.ts";
+
+const endpoint = EndpointName.Manager;
+const DESPAWN_CONCURRENCY = 8;
+const LANGUAGE_CODES: Readonly<Record<AgentFailure, string>> = {
+  permit: "L4001",
+  down: "L4002",
+  deadline: "L4003",
+  "no-answer": "L4006",
+  "worktree-busy": "L4008",
+};
+
+/** Recorded with a `spawn` step. In a fork, `run` is another run's id if the agent was adopted. */
+const Spawned = z.object({ name: z.string(), run: z.string(), join: z.array(z.string()) });
+/** Recorded with a `conclave` step. `guests` are the members that did not join the channel when they were spawned. */
+const Conclave = z.object({ channel: z.string(), guests: z.array(z.string()) });
+
+const shortId = (requestId: string): string => digestHex(digestOf(requestId)).slice(0, 10);
+const conclaveChannel = (runId: string, name: string): string => `conclave.${runId}.${name}`;
+
+/** A fork marks as `refused` the spawns that it repeats. Those entries name the parent's agents. */
+const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
+  entries.flatMap(({ kind, status, external }) =>
+    kind === "spawn" && status !== "refused" ? (Spawned.safeParse(external).data ?? []) : [],
+  );
+
+export const spawn: Effect<"spawn"> = {
+  prepare: async ({ row }, { input: { persona, join = [] }, requestId }) => {
+    const name = `${persona.replace(/\W/g, "_").slice(0, 40)}_${shortId(requestId)}`;
+    return { name, run: row.runId, join };
+  },
+  advance: async (run, request) => {
+    const { persona, worktree, role } = request.input;
+    const args = SpawnArgs.safeParse(spawnArgs(run, request));
+    if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
+    const goal = await advanceGoal(run, { ...request, endpoint }, "spawn", args.data);
+    if (goal.status === "waiting") return goal;
+    // Only this step uses the name. After a restore, its agent can exist although the goal does not.
+    if (goal.state !== "succeeded" && goal.error?.code !== ErrorCode.AlreadyExists) return failureOf(goal);
+    return succeeded({ agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) }, goal.at);
+  },
+  stop: async (run, step) => {
+    await stopGoal(run, step);
+    const name = Spawned.safeParse(step.external).data?.name;
+    if (name !== undefined) await despawn(run, name, "its spawn step was cancelled");
+  },
+};
+
+function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
+  const { persona, model, variant, role, worktree, permits, supervise } = input;
+  const conclaves = conclaveChannel(row.runId, ">");
+  const { allowSubscribe, allowPublish } = admission.ceiling;
+  return {
+    ...Spawned.parse(external),
+    persona,
+    model,
+    variant,
+    role,
+    worktree,
+    supervise,
+    permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
+    allow: [allowSubscribe, allowPublish].every((list) => containedIn(list, conclaves)) ? [conclaves] : [],
+  };
+}
+
+/** Despawns the run's agents. One that a fork has adopted stays for as long as the run that spawned it needs it. */
+export async function despawnAgents(run: EffectContext): Promise<void> {
+  const spawners = new Map(spawnsOf(run).map((spawned) => [spawned.name, spawned.run]));
+  await mapConcurrent([...spawners], DESPAWN_CONCURRENCY, async ([name, runId]) => {
+    const spawner = await run.host.table.read(runId);
+    if (spawner === undefined || spawner.end !== undefined) await despawn(run, name, "its workflow run ended");
+  });
+}
+
+const despawn = (run: EffectContext, name: string, reason: string): Promise<unknown> =>
+  callManager(run, "despawn", { agent: { name }, reason }).catch(ignoreRejection);
+
+const callManager = async (run: EffectContext, command: string, args: object): Promise<unknown> =>
+  (await run.client()).call(endpoint, command, args);
+
+const stopGoal = (run: EffectContext, { requestId }: RecordedStep): Promise<void> =>
+  cancelGoal(run, { endpoint, requestId });
+
+const prompting: Effect<"turn" | "ask"> = {
+  prepare: async (run, { input: { agent } }) => {
+    const [after] = await Promise.all([chatPosition(run), (await run.journal()).flush()]);
+    return { agent, after, notices: noticesFor(run, agent) };
+  },
+  advance: async (run, request) => {
+    const { agent, deadline, prompt = `Do your part of the workflow step "${request.name}".` } = request.input;
+    const { notices } = Carried.parse(request.external);
+    const goal = await advanceGoal(run, { ...request, endpoint }, request.kind, {
+      agent: { name: agent },
+      prompt: [...notices.map(({ text }) => `Notice from the workflow: ${text}`), prompt].join("\n\n"),
+      timeoutMs: deadline,
+      ...(request.kind === "ask" && { schema: request.input.schema }),
+    });
+    for (const { id } of notices) await markConsumed(run, agent, id, request.key);
+    return replyOf(request.kind, goal);
+  },
+  peek: async (run, request) => {
+    const goal = await readGoal(run, { ...request, endpoint });
+    return goal?.status === "ended" && goal.state !== "cancelled" ? replyOf(request.kind, goal) : undefined;
+  },
+  stop: stopGoal,
+};
+
+export const turn: Effect<"turn"> = prompting;
+export const ask: Effect<"ask"> = prompting;
+
+function replyOf(kind: "turn" | "ask", goal: GoalProgress): Progress {
+  if (goal.status === "waiting") return goal;
+  const { state, data, at } = goal;
+  if (state === "succeeded")
+    return succeeded(kind === "ask" ? AskResult.parse(data).value : { ...TurnResult.parse(data), at }, at);
+  // The engine counts this as a failed attempt.
+  return reasonOf(goal) === "no-answer" ? succeeded(null, at) : failureOf(goal);
+}
+
+function reasonOf({ state, error }: EndedGoal): AgentFailure | undefined {
+  const detail = error?.details?.find(({ kind }) => kind === AGENT_FAILURE);
+  return AgentFailure.safeParse(detail?.["reason"]).data ?? (state === "expired" ? "deadline" : undefined);
+}
+
+function failureOf(goal: EndedGoal): Progress {
+  const reason = reasonOf(goal);
+  return failedGoal(goal, reason && LANGUAGE_CODES[reason]);
+}
+
+/** The manager records the end of every agent, so there is nothing to set up. */
+export const monitor: Effect<"monitor"> = { advance: async () => succeeded(null) };
+
+export const conclave: Effect<"conclave"> = {
+  prepare: async (run, { input, name, requestId }) => {
+    const channel = input.channel ?? conclaveChannel(run.row.runId, `${name}-${shortId(requestId)}`);
+    const joined = spawnsOf(run).flatMap((spawned) => (spawned.join.includes(channel) ? [spawned.name] : []));
+    return { channel, guests: input.members.filter((member) => !joined.includes(member)) };
+  },
+  advance: async (run, { external }) => {
+    const { channel, guests } = Conclave.parse(external);
+    const { mayRead, mayPost } = await checkAdmission(run.host.store, run.admission);
+    if (![mayRead, mayPost].every((may) => may(concreteChannel(channel)))) throw channelDenied("use", channel);
+    for (const name of guests) await callManager(run, "membership", { agent: { name }, action: "join", channel });
+    return succeeded({ channel });
+  },
+  stop: async (run, { external }) => {
+    const { channel, guests = [] } = Conclave.safeParse(external).data ?? {};
+    for (const name of guests) {
+      await callManager(run, "membership", { agent: { name }, action: "leave", channel }).catch(ignoreRejection);
+    }
+  },
+};

@@ -1,0 +1,66 @@
+/** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
+import { isConflict } from "../../../shared/broker/errors.ts";
+import type { AnswerSchema, EffectRequest } from "../../../shared/language/types.ts";
+import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { settlementSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
+
+export const checkpoint: Effect<"checkpoint"> = {
+  advance: async (run, request) => {
+    const existing = request.resumed ? await run.host.checkpoints.get(request.requestId) : undefined;
+    return progressOf(run, existing ?? (await create(run, request)));
+  },
+  peek: async (run, { requestId }) => {
+    const existing = await run.host.checkpoints.get(requestId);
+    return existing === undefined || existing.state === "cancelled" ? undefined : progressOf(run, existing);
+  },
+  stop: async ({ host: { checkpoints } }, { requestId: token }) => {
+    try {
+      // If the question has not been asked yet, this uses up its token so that a delayed request cannot ask it.
+      await checkpoints.create({ token, deadline: LATEST_DEADLINE });
+    } catch (error) {
+      if (!isConflict(error)) throw error;
+    }
+    await checkpoints.cancel(token);
+  },
+};
+
+function create({ host, row, admission }: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
+  const { prompt, schema, to } = request.input;
+  return host.checkpoints.create({
+    token: request.requestId,
+    deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
+    schema: schema && jsonSchemaOf(schema),
+    approval: {
+      prompt: prompt.slice(0, MAX_PROMPT_LENGTH).toWellFormed() || request.name,
+      owner: admission.caller.owner,
+      approver: request.attempt > 0 ? to : undefined,
+      source: `run ${row.runId}`,
+      details: { runId: row.runId, workflow: row.name, step: request.name },
+    },
+  });
+}
+
+function jsonSchemaOf(schema: AnswerSchema): object {
+  const fields = Object.entries(schema).map(
+    ([name, type]) => [name, { type: type === "record" ? "object" : type }] as const,
+  );
+  return { type: "object", properties: Object.fromEntries(fields), required: Object.keys(schema) };
+}
+
+function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
+  const { space } = host.store;
+  const { state, answer, deadline, settledAt = deadline } = stored;
+  if (state === "waiting") {
+    return waiting({
+      watches: [{ stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 }],
+    });
+  }
+  const at = Math.min(settledAt, deadline);
+  if (answer === undefined) return succeeded({ status: "expired", at }, at);
+  const { by, note, artifact } = answer;
+  const verdict = { approved: state === "resumed", ...(note !== undefined && { note }) };
+  const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
+  return succeeded({ status: "resolved", value, by, at, ...(artifact !== undefined && { artifact }) }, at);
+}

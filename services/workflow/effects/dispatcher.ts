@@ -1,0 +1,138 @@
+/**
+ * Performs the effects of one loaded run, and knows what each is waiting for.
+ *
+ * Invariants
+ * 1. An effect waits only through a `Wake`, so the same conditions can be stored when the run is unloaded.
+ * 2. An effect is stopped only after its own request in flight has ended, so that request cannot start it again.
+ */
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { waitAtMost } from "../../../shared/async/wait.ts";
+import type { EffectKind, EffectOutcome, EffectRequest, Host, JournalEntry } from "../../../shared/language/types.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import { RunRevoked } from "../driver/admission.ts";
+import { ask, conclave, monitor, spawn, turn } from "./agents.ts";
+import { call } from "./call.ts";
+import { checkpoint } from "./checkpoint.ts";
+import { type Effect, type EffectContext, type Progress, waiting } from "./effect.ts";
+import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "./failures.ts";
+import { notify } from "./notices.ts";
+import { post } from "./post.ts";
+import { sleep, wait } from "./waits.ts";
+
+const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
+  spawn,
+  turn,
+  ask,
+  checkpoint,
+  sleep,
+  wait,
+  notify,
+  monitor,
+  conclave,
+  call,
+  post,
+};
+
+/** How long to wait for a request in flight. A call can take as long as its endpoint likes. */
+const SETTLE_MS = 2000;
+
+const effectOf = (kind: EffectKind): Effect<EffectKind> => EFFECTS[kind] as Effect<EffectKind>;
+const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS, kind);
+
+type OpenEffect = {
+  readonly kind: EffectKind;
+  inFlight?: Promise<unknown>;
+  wait?: { readonly wake: Wake; readonly since: number; readonly stop: () => void } | undefined;
+  retry: RunRow["retry"];
+};
+
+export type Dispatcher = {
+  readonly effects: Pick<Host, "prepare" | "perform" | "cancel">;
+  /** If all these effects are waiting, returns the condition that wakes any of them, and any fault being retried. */
+  readonly idleState: (
+    requests: readonly EffectRequest[] | undefined,
+  ) => { readonly wake: Wake; readonly since: number; readonly retry: RunRow["retry"] } | undefined;
+  readonly isCalling: () => boolean;
+  /** Stops watching. The effects themselves continue. */
+  readonly close: () => Promise<void>;
+};
+
+export function createDispatcher(run: EffectContext): Dispatcher {
+  const { watcher, now, telemetry } = run.host;
+  const open = new Map<string, OpenEffect>();
+
+  const perform = async (request: EffectRequest): Promise<EffectOutcome> => {
+    const effect: OpenEffect = { kind: request.kind, retry: request.resumed ? run.row.retry : undefined };
+    open.set(request.requestId, effect);
+    for (let attempt = request; ; attempt = { ...request, resumed: true }) {
+      const inFlight = advance(run, attempt, effect);
+      effect.inFlight = inFlight;
+      const progress = await inFlight;
+      if (progress.status !== "waiting") {
+        open.delete(request.requestId);
+        telemetry.stepEnded(progress.status);
+        return progress;
+      }
+      // An effect that was cancelled or unloaded stays here, and the engine no longer awaits it.
+      await new Promise<void>((resolve) => {
+        if (open.has(request.requestId))
+          effect.wait = { wake: progress, since: now(), stop: watcher.when(progress, resolve) };
+      });
+      effect.wait = undefined;
+    }
+  };
+  const detach = async (requestId: string): Promise<void> => {
+    const effect = open.get(requestId);
+    open.delete(requestId);
+    effect?.wait?.stop();
+    await waitAtMost(Promise.allSettled([effect?.inFlight]), SETTLE_MS);
+  };
+  const cancel: Host["cancel"] = async (request) => {
+    await detach(request.requestId);
+    const progress = await effectOf(request.kind).peek?.(run, request).catch(ignoreRejection);
+    if (progress !== undefined && progress.status !== "waiting") return progress;
+    await effectOf(request.kind).stop?.(run, request).catch(ignoreRejection);
+    return undefined;
+  };
+
+  return {
+    effects: { prepare: (request) => effectOf(request.kind).prepare?.(run, request), perform, cancel },
+    idleState: (requests = []) => {
+      const effects = requests.map(({ requestId }) => open.get(requestId));
+      const waits = effects.flatMap((effect) => effect?.wait ?? []);
+      if (waits.length === 0 || waits.length < requests.length) return undefined;
+      const at = Math.min(...waits.map(({ wake }) => wake.at ?? Infinity));
+      return {
+        wake: { at: at === Infinity ? undefined : at, watches: waits.flatMap(({ wake }) => wake.watches ?? []) },
+        since: Math.max(...waits.map(({ since }) => since)),
+        retry: effects.find((effect) => effect?.retry !== undefined)?.retry,
+      };
+    },
+    isCalling: () => [...open.values()].some((effect) => effect.kind === "call" && effect.wait === undefined),
+    close: async () => void (await Promise.all([...open.keys()].map(detach))),
+  };
+}
+
+/** A rejected request fails the step. After any other error, such as an outage, the effect waits and tries again. */
+async function advance(run: EffectContext, request: EffectRequest, effect: OpenEffect): Promise<Progress> {
+  try {
+    const progress = await effectOf(request.kind).advance(run, request);
+    effect.retry = undefined;
+    return progress;
+  } catch (thrown) {
+    if (thrown instanceof RunRevoked) throw thrown;
+    const error = toCotalError(thrown);
+    if (isRejection(error)) return failedStep(error);
+    const failures = effect.retry?.failures ?? 0;
+    effect.retry = { failures: failures + 1, error: runErrorOf(error) };
+    run.host.telemetry.fault(`perform a ${request.kind} step`, error, run.row.runId);
+    return waiting({ at: run.host.now() + backoffDelay(RETRY_BACKOFF, failures) });
+  }
+}
+
+/** Stops a pending step from its journal entry alone. */
+export async function stopStep(run: EffectContext, { kind, requestId, external }: JournalEntry): Promise<void> {
+  if (requestId === undefined || !isEffectKind(kind)) return;
+  await effectOf(kind).stop?.(run, { requestId, external }).catch(ignoreRejection);
+}

@@ -1,0 +1,34 @@
+/** The interface between the dispatcher and each kind of effect. */
+import type { EffectKind, EffectOutcome, EffectRequest, JournalEntry } from "../../../shared/language/types.ts";
+import type { Json } from "../../../shared/protocol/base/canonical.ts";
+import type { Wake } from "../../../shared/protocol/run/rows.ts";
+import type { LoadedRun } from "../driver/loaded-run.ts";
+
+/** `entries` grows as the journal does. */
+export type EffectContext = LoadedRun & { readonly entries: readonly JournalEntry[] };
+
+/** An effect's outcome, or when to look again. */
+export type Progress = EffectOutcome | Waiting;
+export type Waiting = Wake & { readonly status: "waiting" };
+
+/** What the journal says about a step. It must be enough to stop it, because the program may no longer replay. */
+export type RecordedStep = { readonly requestId: string; readonly external: Json | undefined };
+
+/** An effect keeps no state in memory: any host may call any of these again, at any time. */
+export type Effect<K extends EffectKind> = {
+  /** Returns what to record with the pending step, as its `external`. */
+  prepare?(run: EffectContext, request: EffectRequest<K>): Promise<Json>;
+  /** Starts the effect if necessary, and reports its progress. */
+  advance(run: EffectContext, request: EffectRequest<K>): Promise<Progress>;
+  /** Reports progress without starting anything. It lets a race be won by a step that ended while no host looked. */
+  peek?(run: EffectContext, request: EffectRequest<K>): Promise<Progress | undefined>;
+  stop?(run: EffectContext, step: RecordedStep): Promise<void>;
+};
+
+/** `result` must have been parsed from JSON. */
+export const succeeded = (result: unknown, endedAt?: number): EffectOutcome =>
+  endedAt === undefined
+    ? { status: "ok", result: (result ?? null) as Json }
+    : { status: "ok", result: (result ?? null) as Json, endedAt };
+
+export const waiting = (wake: Wake): Waiting => ({ status: "waiting", ...wake });

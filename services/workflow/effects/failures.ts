@@ -1,0 +1,45 @@
+/** Separates errors that fail a step from faults that the host retries, and converts both for storage. */
+import type { EffectOutcome } from "../../../shared/language/types.ts";
+import { type CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { RunError } from "../../../shared/protocol/run/shapes.ts";
+
+export const RETRY_BACKOFF = { baseMs: 200, capMs: 30_000, jitter: 0.5 };
+const MAX_MESSAGE_CHARACTERS = 1000;
+
+/** Errors that describe the request itself, so that repeating it cannot help. */
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.BadRequest,
+  ErrorCode.PermissionDenied,
+  ErrorCode.NotFound,
+  ErrorCode.AlreadyExists,
+  ErrorCode.FailedPrecondition,
+  ErrorCode.ClassMismatch,
+  ErrorCode.ContractInvalid,
+  ErrorCode.Unimplemented,
+]);
+
+export const isRejection = ({ code }: CotalError): boolean => REJECTIONS.has(code);
+
+type Failure = Pick<RunError, "code" | "message" | "next"> & { readonly outcome?: string | undefined };
+
+export const runErrorOf = ({ code, message, next }: Failure): RunError => ({
+  code,
+  message: message.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed(),
+  next,
+});
+
+/** The program sees `languageCode` as the error's `code`, and the failure's own code as its `kind`. */
+export function failedStep(failure: Failure, languageCode = "L4000"): Extract<EffectOutcome, { status: "failed" }> {
+  const { next, outcome } = failure;
+  const { code: kind, message } = runErrorOf({
+    code: failure.code,
+    message: next === undefined ? failure.message : `${failure.message}; ${next}`,
+  });
+  return { status: "failed", error: { code: languageCode, kind, message, ...(outcome && { detail: { outcome } }) } };
+}
+
+/** For stopping things: a rejection means that the thing has already ended, or that the run may no longer reach it. */
+export function ignoreRejection(thrown: unknown): undefined {
+  if (isRejection(toCotalError(thrown))) return undefined;
+  throw thrown;
+}

@@ -1,0 +1,67 @@
+/** Performs a step as a goal whose id is the step's request id, so that submitting it again changes nothing. */
+import { readDecision, readEffect, readResult } from "../../../shared/broker/journal/facts.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
+import { effectSubject, resultSubject } from "../../../shared/protocol/journal/subjects.ts";
+import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
+import { failedStep, ignoreRejection } from "./failures.ts";
+
+export type GoalStep = { readonly endpoint: string; readonly requestId: string; readonly dueAt?: number | undefined };
+export type EndedGoal = GoalOutcome & { readonly status: "ended"; readonly at: number };
+export type GoalProgress = EndedGoal | Waiting;
+
+/** Returns `undefined` if the goal has not been submitted. One that outlasts `dueAt` is cancelled and `expired`. */
+export async function readGoal(run: EffectContext, step: GoalStep): Promise<GoalProgress | undefined> {
+  const { nc: store, space } = run.host.store;
+  const { endpoint, requestId, dueAt = Infinity } = step;
+  const isOverdue = run.host.now() >= dueAt;
+  const ref = { ...run.admission.identity, endpoint, id: requestId, goalId: requestId };
+  const decision = await readDecision({ store, space }, ref);
+  if (decision?.decision === "rejected") {
+    const { code, detail: message = code } = decision.error;
+    return { status: "ended", state: "failed", error: { code, message }, at: decision.ts };
+  }
+  // A journal command that is not an action ends with an effect fact, which has no data.
+  const isAction = decision?.request.goalId !== undefined;
+  const fact = decision && (await (isAction ? readResult({ store, space }, ref) : readEffect({ store, space }, ref)));
+  if (fact !== undefined && fact.ts < dueAt) {
+    if ("state" in fact) return { ...fact, status: "ended", at: fact.ts };
+    const state = fact.outcome === "ran" && fact.error === undefined ? "succeeded" : "failed";
+    return { status: "ended", state, error: fact.error, at: fact.ts };
+  }
+  if (isOverdue || fact !== undefined) {
+    await cancelGoal(run, step);
+    const error = { code: ErrorCode.DeadlineExceeded, message: "the step did not finish before its deadline" };
+    return { status: "ended", state: "expired", error, at: dueAt };
+  }
+  const filter = isAction ? resultSubject(space, ref) : effectSubject(space, ref);
+  return decision && waiting({ at: step.dueAt, watches: [{ stream: spaceNames(space).epf, filter, after: 0 }] });
+}
+
+/** Submits the goal unless that has been done. */
+export async function advanceGoal(
+  run: EffectContext,
+  step: GoalStep,
+  command: string,
+  args: unknown,
+): Promise<GoalProgress> {
+  const existing = await readGoal(run, step);
+  if (existing !== undefined) return existing;
+  await (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, { id: step.requestId });
+  return (await readGoal(run, step)) ?? waiting({ at: run.host.now() });
+}
+
+export async function cancelGoal(run: EffectContext, { endpoint, requestId }: GoalStep): Promise<void> {
+  await (
+    await run.client()
+  )
+    .goalsAt(endpoint)
+    .open(endpoint, requestId)
+    .cancel({ mode: "terminate" })
+    .catch(ignoreRejection);
+}
+
+export function failedGoal({ state, error, at }: EndedGoal, languageCode?: string): Progress {
+  return { ...failedStep(error ?? { code: state, message: `the goal ended as ${state}` }, languageCode), endedAt: at };
+}

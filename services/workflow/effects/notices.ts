@@ -1,0 +1,73 @@
+/**
+ * `notify`: files notices, which an agent reads at the start of its next turn.
+ *
+ * The journal decides which turn carries which notice, so a repeated turn has the same prompt. The notice records
+ * (§14) mirror that for other readers.
+ */
+import { z } from "zod";
+import { keyOf } from "../../../shared/language/index.ts";
+import type { JournalEntry } from "../../../shared/language/types.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { runRecordKey } from "../../../shared/protocol/run/records.ts";
+import { type Effect, type EffectContext, succeeded } from "./effect.ts";
+
+/** Further notices wait for the following turn. */
+const MAX_PER_TURN = 32;
+
+/** Recorded with a `notify` step. */
+const Filed = z.object({ requestId: z.string(), agents: z.array(z.string()), text: z.string() });
+const Notice = z.object({ id: z.string(), text: z.string() });
+type Notice = z.infer<typeof Notice>;
+/** Recorded with a `turn` or `ask` step. */
+export const Carried = z.object({ notices: z.array(Notice) });
+
+const noticeKey = (runId: string, agent: string, id: string, half: "spec" | "status"): string =>
+  runRecordKey("notice", runId, derivedId({ agent }), id, half);
+
+export const notify: Effect<"notify"> = {
+  prepare: async (_, { requestId, input }) => ({ requestId, agents: input.agents, text: JSON.stringify(input.fact) }),
+  advance: async ({ host, row: { runId } }, { requestId, key, startedAt, input: { agents, fact } }) => {
+    for (const addressee of agents) {
+      const spec = { v: 1, run: runId, step: key, addressee, fact, at: startedAt };
+      await host.store.records.create(noticeKey(runId, addressee, derivedId({ requestId, addressee }), "spec"), spec);
+    }
+    return succeeded(null);
+  },
+};
+
+/** The notices that no turn has carried yet. `step` is the key of the `notify` step. */
+export function undeliveredNotices(entries: readonly JournalEntry[]): (Notice & { agent: string; step: string })[] {
+  const notices = new Map<string, Notice & { agent: string; step: string }>();
+  // A fork spawns its agents again under new names.
+  const respawned = new Map<unknown, string>();
+  for (const entry of entries) {
+    const { kind, status, external, inherited, result } = entry;
+    if (kind === "turn" || kind === "ask") {
+      for (const { id } of Carried.safeParse(external).data?.notices ?? []) notices.delete(id);
+    } else if (kind === "notify" && status === "ok") {
+      const { requestId, agents, text } = Filed.parse(external);
+      for (const agent of agents) {
+        const id = derivedId({ requestId, addressee: agent });
+        notices.set(id, { id, text, agent, step: keyOf(entry) });
+      }
+    } else if (isObject(inherited?.result) && isObject(result) && typeof result["agent"] === "string") {
+      respawned.set(inherited.result["agent"], result["agent"]);
+    }
+  }
+  return [...notices.values()].map((notice) => ({ ...notice, agent: respawned.get(notice.agent) ?? notice.agent }));
+}
+
+export const noticesFor = ({ entries }: EffectContext, agent: string): Notice[] =>
+  undeliveredNotices(entries)
+    .filter((notice) => notice.agent === agent)
+    .slice(0, MAX_PER_TURN)
+    .map(({ id, text }) => ({ id, text }));
+
+export async function markConsumed({ host, row }: EffectContext, agent: string, id: string, by: string): Promise<void> {
+  const { records } = host.store;
+  const spec = await records.read(noticeKey(row.runId, agent, id, "spec"), z.unknown());
+  if (spec === undefined) return;
+  const status = { v: 1, consumedAt: host.now(), by, observedSpecRevision: spec.revision };
+  await records.create(noticeKey(row.runId, agent, id, "status"), status);
+}

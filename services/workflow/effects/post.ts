@@ -1,0 +1,59 @@
+/** `cotal.post`: posts to a channel once. The message's id is the step's request id. */
+import { leaderNext } from "../../../shared/broker/storage/leader.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { extractMentions } from "../../../shared/client/publish/compose.ts";
+import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { encodeJson, isObject, parseJson } from "../../../shared/protocol/base/json.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import type { CotalMessage } from "../../../shared/protocol/chat/message.ts";
+import { text } from "../../../shared/protocol/chat/parts.ts";
+import { checkAdmission } from "../driver/admission.ts";
+import type { Store } from "../store/store.ts";
+import { type Effect, succeeded } from "./effect.ts";
+
+export const post: Effect<"post"> = {
+  advance: async ({ host: { store }, admission, row, client }, { input, requestId: id, resumed, startedAt }) => {
+    const { space, identity } = admission;
+    const channel = concreteChannel(input.channel);
+    const subject = spaceSubjects(space).chat(identity, channel);
+    // The broker deduplicates for only two minutes.
+    if (resumed && (await isStored(store, subject, id))) return succeeded({ id });
+    if (!(await checkAdmission(store, admission)).mayPost(channel)) throw channelDenied("post to", channel);
+    const mentions = extractMentions(input.text);
+    const message: CotalMessage = {
+      id,
+      ts: startedAt,
+      space,
+      from: { id: dotForm(identity), name: `run-${row.runId}` },
+      channel,
+      ...(mentions.length > 0 && { mentions }),
+      parts: [text(input.text)],
+    };
+    const { append } = createWriter((await client()).connection);
+    const write = [spaceNames(space).chat, subject, encodeJson(message)] as const;
+    const { duplicate } = await append(...write, { msgId: id });
+    // Message ids are shared by all senders, so the duplicate may be someone else's.
+    if (duplicate && !(await isStored(store, subject, id))) await append(...write);
+    return succeeded({ id });
+  },
+};
+
+export const channelDenied = (action: string, channel: string): CotalError =>
+  notExecuted(
+    ErrorCode.PermissionDenied,
+    `the run may not ${action} #${channel}`,
+    "start it as an actor that has this permission",
+  );
+
+async function isStored({ nc, space }: Store, subject: string, id: string): Promise<boolean> {
+  for (let after = 0; ;) {
+    const entry = await leaderNext(nc, spaceNames(space).chat, subject, after + 1);
+    if (entry === undefined) return false;
+    const message = parseJson(entry.data);
+    if (isObject(message) && message["id"] === id) return true;
+    after = entry.seq;
+  }
+}

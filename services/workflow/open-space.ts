@@ -1,0 +1,144 @@
+/** Connects the workflow host to one space, then starts its scheduler, background tasks and endpoint. */
+import { setMaxListeners } from "node:events";
+import { pollInterval } from "../../shared/async/timings.ts";
+import { pause } from "../../shared/async/wait.ts";
+import { streamState } from "../../shared/broker/streams/ensure.ts";
+import { createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
+import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import type { RunRow, Wake } from "../../shared/protocol/run/rows.ts";
+import { daemonCalls } from "../../shared/service/calls.ts";
+import { serveAndRegister } from "../../shared/service/endpoint.ts";
+import { joinWithoutKeys, summarise } from "../../shared/service/join.ts";
+import { runIdentities } from "../../shared/service/managed-identities.ts";
+import type { SpaceScope } from "../../shared/service/scope.ts";
+import { isUnreachable, waitFor } from "../../shared/service/wait.ts";
+import { workflowHandlers } from "./commands/handlers.ts";
+import { pruneRuns } from "./commands/prune.ts";
+import { createTicker } from "./commands/schedules.ts";
+import type { HostContext, HostSettings } from "./context.ts";
+import { endRevokedRuns } from "./driver/revocations.ts";
+import { startScheduler } from "./driver/scheduler.ts";
+import { createCompiler } from "./store/programs.ts";
+import { createRunTable } from "./store/run-table.ts";
+import { type Store, openStore } from "./store/store.ts";
+import { createWatcher } from "./store/watcher.ts";
+import type { Telemetry } from "./telemetry.ts";
+
+const endpoint = EndpointName.Workflow;
+const CHECK_INTERVAL_MS = pollInterval(10_000);
+const PRUNE_INTERVAL_MS = pollInterval(3_600_000);
+const DAY_MS = 86_400_000;
+/** Lets changes accumulate, so that a background task handles many in one pass. */
+const BATCH_MS = 20;
+const RETRY_MS = 1000;
+const BUCKET_WAIT = {
+  problem: "the workflow bucket does not exist yet",
+  next: "check that the provisioner is running and is the same version",
+  retryIf: isUnreachable,
+};
+
+export async function openSpace(scope: SpaceScope, settings: HostSettings, telemetry: Telemetry) {
+  const instance = await joinWithoutKeys(scope, "workflow");
+  const host = await createHost(scope, instance, settings, telemetry);
+  await waitFor(scope, BUCKET_WAIT, host.table.catchUp);
+  const scheduler = startScheduler(host);
+  scope.onStop(scheduler.stop);
+
+  repeat(host, "read the state of runs", async () => ({ watches: [await host.table.catchUp()] }));
+  repeat(host, "fire schedules", createTicker(host));
+  repeat(host, "check unfinished runs", async () => {
+    telemetry.counted(countRuns(host.table.all()), scheduler.counts());
+    await endRevokedRuns(host);
+    return { at: host.now() + CHECK_INTERVAL_MS };
+  });
+  if (settings.retentionDays > 0) {
+    repeat(host, "prune finished runs", async () => {
+      const { remaining } = await pruneRuns(host, settings.retentionDays * DAY_MS);
+      return { at: host.now() + (remaining > 0 ? 0 : PRUNE_INTERVAL_MS) };
+    });
+  }
+
+  // Callers that wait for a result have their own lane, so that they cannot block a cancel.
+  const lane = (command: string): string => (command === "run-show" ? "wait" : "");
+  const served = await serveAndRegister(scope, instance, { endpoint, handlers: workflowHandlers(host), lane });
+  scope.onStop(served.stop);
+  return { summary: summarise(instance), host };
+}
+
+async function createHost(
+  scope: SpaceScope,
+  { me, incarnation, front, store: { nc }, credential }: Awaited<ReturnType<typeof joinWithoutKeys>>,
+  settings: HostSettings,
+  telemetry: Telemetry,
+): Promise<HostContext> {
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  scope.onStop(() => stopping.abort());
+  const store = openStore(nc, scope.space);
+  const now = await brokerClock(scope, store);
+  const call = daemonCalls(front, scope.space, me);
+  const checkpoints = createCheckpoints({ call, endpoint, ...incarnation });
+  scope.onClose(checkpoints.close);
+  return {
+    id: `${incarnation.instanceId}-${incarnation.epoch}`,
+    me,
+    incarnation,
+    settings,
+    stopping: stopping.signal,
+    now,
+    store,
+    table: createRunTable(store),
+    watcher: createWatcher(nc, now),
+    telemetry,
+    identities: runIdentities(call),
+    checkpoints,
+    compile: createCompiler(),
+    connect: scope.connectForTask,
+    connectPruner: async () => {
+      const login = await credential({ profile: "run-pruner", account: "store", ...incarnation }, { renew: false });
+      return scope.connectForTask("pruner", login);
+    },
+  };
+}
+
+/** Follows the broker's clock. The offset changes only as far as a measurement proves it wrong. */
+async function brokerClock(scope: SpaceScope, { nc, space }: Store): Promise<() => number> {
+  let offsetMs = 0;
+  const measure = async (): Promise<void> => {
+    const sentAt = Date.now();
+    const { atMs } = await streamState(nc, bucketStream(spaceNames(space).bucket.leases));
+    offsetMs = Math.min(Math.max(offsetMs, atMs - Date.now()), atMs - sentAt);
+  };
+  await measure();
+  scope.onRenew(measure);
+  return () => Date.now() + offsetMs;
+}
+
+/** Runs `pass` until the space closes. Each pass says when the next is due. */
+function repeat({ stopping, watcher, telemetry }: HostContext, action: string, pass: () => Promise<Wake>): void {
+  const loop = async (): Promise<void> => {
+    while (!stopping.aborted) {
+      try {
+        const wake = await pass();
+        await pause(BATCH_MS, stopping);
+        await watcher.until(wake, stopping);
+      } catch (error) {
+        if (!stopping.aborted) telemetry.fault(action, error);
+        await pause(RETRY_MS, stopping);
+      }
+    }
+  };
+  void loop();
+}
+
+function countRuns(rows: readonly RunRow[]): Record<string, number> {
+  const counts = { running: 0, waiting: 0, paused: 0, retrying: 0 };
+  for (const { cleanedUp, paused, retry, wake } of rows) {
+    if (cleanedUp === true) continue;
+    if (paused !== undefined) counts.paused += 1;
+    else if (retry !== undefined) counts.retrying += 1;
+    else counts[wake === undefined ? "running" : "waiting"] += 1;
+  }
+  return counts;
+}

@@ -1,0 +1,42 @@
+/** Reads and compiles the programs of runs. */
+import { LRUCache } from "lru-cache";
+import { type Program, type RunState, compile } from "../../../shared/language/index.ts";
+import { type Json, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
+import { ProgramRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { readJournal } from "./journal-reader.ts";
+import type { Store } from "./store.ts";
+
+const CACHED_SOURCE_CHARACTERS = 1024 * 1024;
+
+export type StoredProgram = { readonly source: string; readonly input: Json };
+
+export function createCompiler(): (source: string, name: string) => Program {
+  const cache = new LRUCache<string, Program>({ max: 256, maxSize: CACHED_SOURCE_CHARACTERS });
+  return (source, name) => {
+    const key = `${digestOf(source)} ${name}`;
+    const program = cache.get(key) ?? compile(source, name);
+    cache.set(key, program, { size: source.length + 1 });
+    return program;
+  };
+}
+
+export async function readProgram({ workflow }: Store, { runId, programHash }: RunRow): Promise<StoredProgram> {
+  const { source, input } = (await workflow.require(workflowKey.program(runId, programHash), ProgramRow)).value;
+  // The row was parsed from JSON.
+  return { source, input: input as Json };
+}
+
+/** Reads everything needed to replay a run without driving it. `position` is the journal's last stream sequence. */
+export async function readRunState(
+  store: Store,
+  row: RunRow,
+): Promise<RunState & StoredProgram & { readonly position: number }> {
+  const { runId } = row;
+  const [program, spec, { entries, lastSeq }] = await Promise.all([
+    readProgram(store, row),
+    store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
+    readJournal(store, runId),
+  ]);
+  return { ...program, runId, pins: spec.value.pins, journal: entries, position: lastSeq };
+}

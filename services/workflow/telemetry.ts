@@ -1,0 +1,84 @@
+/** Metrics and logs of the workflow host. They never include a program, an input or a result. */
+import type { Context } from "../../shared/daemon/lifecycle.ts";
+import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
+import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import type { RunEnd } from "../../shared/protocol/run/rows.ts";
+
+const FAULT_LINES_PER_MINUTE = 30;
+
+type Counts = Readonly<Record<string, number>>;
+
+export type Telemetry = {
+  readonly started: (runId: string) => void;
+  readonly ended: (runId: string, end: RunEnd) => void;
+  readonly tookOver: (runId: string) => void;
+  readonly stepEnded: (result: string) => void;
+  /** `action` completes the sentence "Could not …". */
+  readonly fault: (action: string, error: unknown, runId?: string) => void;
+  readonly counted: (inSpace: Counts, onHost: Counts) => void;
+};
+
+export function workflowTelemetry({
+  log,
+  metrics,
+}: Pick<Context<unknown>, "log" | "metrics">): (space: string) => Telemetry {
+  const started = metrics.counter({
+    name: `${metrics.prefix}runs_started_total`,
+    help: "Runs started.",
+    labels: ["space"],
+  });
+  const ended = metrics.counter({
+    name: `${metrics.prefix}runs_ended_total`,
+    help: "Runs that completed, failed or were cancelled.",
+    labels: ["space", "result"],
+  });
+  const steps = metrics.counter({
+    name: `${metrics.prefix}steps_total`,
+    help: "Steps performed, by result. Replayed steps are not counted.",
+    labels: ["space", "result"],
+  });
+  const takeovers = metrics.counter({
+    name: `${metrics.prefix}takeovers_total`,
+    help: "Runs taken over from a host that stopped answering.",
+    labels: ["space"],
+  });
+  const faults = metrics.counter({
+    name: `${metrics.prefix}faults_total`,
+    help: "Errors that delayed or paused a run, or interrupted a background task.",
+    labels: ["space", "code"],
+  });
+  const open = metrics.gauge({
+    name: `${metrics.prefix}open_runs`,
+    help: "Runs of the whole space that are `running`, `waiting`, `paused` or `retrying` after a fault.",
+    labels: ["space", "state"],
+  });
+  const hosted = metrics.gauge({
+    name: `${metrics.prefix}hosted_runs`,
+    help: "Runs that this host has `loaded`, or has `queued` because it is at its limit.",
+    labels: ["space", "state"],
+  });
+  const limited = createLogLimiter(FAULT_LINES_PER_MINUTE, Date.now);
+  return (space) => ({
+    started: (runId) => {
+      started.inc({ space });
+      log.debug("Started a run", { space, runId });
+    },
+    ended: (runId, { state, error }) => {
+      ended.inc({ space, result: state });
+      log.info("Run ended", { space, runId, state, code: error?.code });
+    },
+    tookOver: (runId) => {
+      takeovers.inc({ space });
+      log.info("Took over a run from a host that stopped answering", { space, runId });
+    },
+    stepEnded: (result) => steps.inc({ space, result }),
+    fault: (action, err, runId) => {
+      faults.inc({ space, code: toCotalError(err).code });
+      limited((fields) => log.warn(`Could not ${action}`, { space, runId, err, ...fields }));
+    },
+    counted: (inSpace, onHost) => {
+      for (const [state, count] of Object.entries(inSpace)) open.set({ space, state }, count);
+      for (const [state, count] of Object.entries(onHost)) hosted.set({ space, state }, count);
+    },
+  });
+}

@@ -1,0 +1,90 @@
+/**
+ * Backs up and restores workflow runs and schedules.
+ *
+ * Invariants
+ * 1. A run's row is saved before its program, records and journal, so those include everything that the row refers to.
+ * 2. A restored run has no admission and is paused, because any steps that it took after the backup will repeat.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { isCode } from "../broker/errors.ts";
+import { leaderNext } from "../broker/storage/leader.ts";
+import { createWriter } from "../broker/storage/write.ts";
+import { streamState } from "../broker/streams/ensure.ts";
+import { kvKey, kvKeyOf } from "../protocol/base/broker-subjects.ts";
+import { ErrorCode } from "../protocol/base/errors.ts";
+import { encodeJson, parseJson } from "../protocol/base/json.ts";
+import { bucketStream, spaceNames } from "../protocol/base/names.ts";
+import { Activation, Admission, RUN_RECORD_KINDS, admissionKey, runRecordKey } from "../protocol/run/records.ts";
+import { RunRow, workflowKey } from "../protocol/run/rows.ts";
+import { Line, type Manifest } from "./format.ts";
+import { readLines } from "./lines.ts";
+import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
+
+export const WORKFLOWS_FILE = "workflows.jsonl";
+
+export async function* workflowLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
+  const { bucket, wfj } = spaceNames(space);
+  if (!(await hasWorkflows(nc, bucket.workflow))) return;
+  for (const filter of workflowKey.families) yield* rowLines(nc, bucket.workflow, filter);
+  for (const kind of RUN_RECORD_KINDS) yield* rowLines(nc, bucket.records, runRecordKey(kind, ">"));
+  yield* rowLines(nc, bucket.admission, ">");
+  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, wfj));
+  for await (const entry of storedMessages(nc, wfj, Math.max(1, firstSeq), lastSeq)) yield lineOf(entry);
+}
+
+/** A space that an earlier version is still serving has no such bucket. */
+async function hasWorkflows(nc: NatsConnection, bucket: string): Promise<boolean> {
+  try {
+    return (await retryWhileLeaderless(() => streamState(nc, bucketStream(bucket)))).lastSeq > 0;
+  } catch (error) {
+    if (isCode(error, ErrorCode.NotFound)) return false;
+    throw error;
+  }
+}
+
+/** A row that changes during the scan is saved again, and the restore keeps its last value. */
+async function* rowLines(nc: NatsConnection, bucket: string, filter: string): AsyncGenerator<Line> {
+  const next = (seq: number) =>
+    retryWhileLeaderless(() => leaderNext(nc, bucketStream(bucket), kvKey(bucket, filter), seq));
+  for (let entry = await next(1); entry !== undefined; entry = await next(entry.seq + 1)) yield lineOf(entry);
+}
+
+/** Writes into empty streams. */
+export async function restoreWorkflows(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
+  if (!manifest.files.some(({ name }) => name === WORKFLOWS_FILE)) return;
+  const { bucket, wfj } = spaceNames(manifest.space);
+  const { append } = createWriter({ nc });
+  const runs = new Map<string, RunRow>();
+  const fencingTokens = new Map<string, number>();
+  for await (const { subject, data: base64 } of readLines(folder, WORKFLOWS_FILE, Line)) {
+    const data = Buffer.from(base64, "base64");
+    const value = parseJson(data);
+    const name = [bucket.workflow, bucket.records, bucket.admission].find(
+      (each) => kvKeyOf(each, subject) !== undefined,
+    );
+    if (name === undefined) {
+      const activation = Activation.safeParse(value).data;
+      if (activation !== undefined) fencingTokens.set(activation.run, activation.fencingToken);
+      await append(wfj, subject, data);
+      continue;
+    }
+    const [run, admission] = [RunRow.safeParse(value).data, Admission.safeParse(value).data];
+    const target = admission === undefined ? subject : kvKey(name, admissionKey("restored", admission.runId));
+    runs.delete(subject);
+    if (run === undefined) await append(bucketStream(name), target, data);
+    else runs.set(subject, run);
+  }
+  for (const [subject, run] of runs) {
+    await append(bucketStream(bucket.workflow), subject, encodeJson(restoredRun(run, fencingTokens.get(run.runId))));
+  }
+}
+
+function restoredRun({ host: _host, wake: _wake, ...run }: RunRow, journalToken = 0): RunRow {
+  const paused = {
+    code: "restored",
+    message: "the space was restored from a backup, so any steps that the run took after the backup will repeat",
+    next: `continue with cotal run resume ${run.runId}, or cancel the run`,
+  };
+  const fencingToken = Math.max(run.fencingToken, journalToken);
+  return { ...run, fencingToken, restored: true, ...(run.end === undefined && { paused }) };
+}

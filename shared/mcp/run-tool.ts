@@ -1,0 +1,118 @@
+/** The MCP tool that starts and manages workflow runs. It cannot answer checkpoints, which are for people. */
+import { z } from "zod";
+import { runsOf } from "../client/runs/runs.ts";
+import type { Runs } from "../client/runs/types.ts";
+import { badRequest } from "../protocol/base/errors.ts";
+import { parseJson } from "../protocol/base/json.ts";
+import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
+import { MAX_WAIT_MS, type RunSummary } from "../protocol/run/shapes.ts";
+import { formatList, formatObject } from "./format.ts";
+import { type Tool, defineTool } from "./tool.ts";
+
+const PAGE = 20;
+const text = z.string().optional();
+
+const Input = z.object({
+  action: z.enum([
+    "check",
+    "simulate",
+    "start",
+    "list",
+    "show",
+    "steps",
+    "cancel",
+    "resume",
+    "migrate",
+    "fork",
+    "schedule",
+    "schedules",
+    "unschedule",
+  ]),
+  source: text.describe(
+    'JavaScript, e.g. const a = await spawn("coder"); cotal.output(await turn(a, {name: "fix", prompt: cotal.input}));',
+  ),
+  input: z
+    .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
+    .optional()
+    .describe("JSON text"),
+  id: text.describe("Run id or schedule name"),
+  key: text.describe("Makes start safe to repeat"),
+  step: text.describe("Where to fork"),
+  cron: text,
+  timeZone: text,
+  cursor: text,
+});
+type Input = z.infer<typeof Input>;
+
+export const RUN_TOOL: Tool = defineTool({
+  name: "cotal_run",
+  description: "Start and manage durable workflows. show waits up to 10 s for the result.",
+  input: Input,
+  allowed: ({ capabilities }) => capabilities.includes(CapabilityName.Run),
+  run: async (args, { session }) => {
+    const result = await ACTIONS[args.action](args, runsOf(session));
+    return Array.isArray(result) ? formatList(result, "None.") : formatObject(result);
+  },
+});
+
+/** Models often send an empty string for an argument that they mean to omit. */
+const optional = (value: string | undefined): string | undefined => (value === "" ? undefined : value);
+
+function required(args: Input, field: "source" | "id" | "step" | "cron"): string {
+  const value = optional(args[field]);
+  if (value === undefined) throw badRequest(`${args.action} needs ${field}`, `call again with ${field}`);
+  return value;
+}
+
+function programOf(args: Input): { source: string; input: z.core.util.JSONType } {
+  const input = z.json().safeParse(parseJson(optional(args.input) ?? "null"));
+  if (!input.success) throw badRequest("input is not valid JSON", "put a string in double quotes");
+  return { source: required(args, "source"), input: input.data };
+}
+
+const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
+const withCursor = (rows: object[], cursor?: string | number) =>
+  cursor === undefined ? rows : [{ cursor: String(cursor) }, ...rows];
+const language = () => import("../language/index.ts");
+
+const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs) => Promise<object | object[]>>> = {
+  check: async (args) => ({ problems: (await language()).check(required(args, "source"), "workflow") }),
+  simulate: async (args) => {
+    const { compile, dryRun } = await language();
+    const { source, input } = programOf(args);
+    return (await dryRun(compile(source, "workflow"), { input, defaults: true })).result;
+  },
+  start: async (args, runs) => brief(await runs.start({ ...programOf(args), key: optional(args.key) })),
+  list: async ({ cursor }, runs) => {
+    const page = await runs.list({ limit: PAGE, cursor: optional(cursor) });
+    return withCursor(page.runs.map(brief), page.cursor);
+  },
+  show: async (args, runs) => {
+    const run = await runs.get(required(args, "id"), { waitMs: MAX_WAIT_MS });
+    const { steps } = await runs.steps(run.runId, { state: "pending", limit: PAGE });
+    return { ...brief(run), waitingFor: steps.map(({ key }) => key), output: run.output };
+  },
+  steps: async (args, runs) => {
+    const page = await runs.steps(required(args, "id"), { limit: PAGE, cursor: Number(args.cursor ?? 0) });
+    return withCursor(
+      page.steps.map(({ key, state, result, error }) => ({ key, state, error, result })),
+      page.cursor,
+    );
+  },
+  cancel: async (args, runs) => brief(await runs.cancel(required(args, "id"))),
+  resume: async (args, runs) => brief(await runs.resume(required(args, "id"))),
+  migrate: (args, runs) => runs.migrate(required(args, "id"), { source: required(args, "source") }),
+  fork: async (args, runs) => {
+    const fork = { step: required(args, "step"), source: optional(args.source), key: optional(args.key) };
+    return brief(await runs.fork(required(args, "id"), fork));
+  },
+  schedule: (args, runs) =>
+    runs.setSchedule({
+      ...programOf(args),
+      schedule: required(args, "id"),
+      cron: required(args, "cron"),
+      timeZone: optional(args.timeZone),
+    }),
+  schedules: (_, runs) => runs.schedules(),
+  unschedule: (args, runs) => runs.deleteSchedule(required(args, "id")),
+};
