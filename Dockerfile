@@ -18,7 +18,7 @@ COPY launcher ./launcher
 COPY cli ./cli
 COPY exports ./exports
 # Fill the compile cache by loading each program once. An invalid setting makes the daemons exit immediately.
-RUN for daemon in provisioner auth delivery manager serving; do COTAL_DRAIN_MS=none node "services/$daemon/main.ts" >/dev/null; \
+RUN for daemon in provisioner auth delivery manager serving workflow; do COTAL_DRAIN_MS=none node "services/$daemon/main.ts" >/dev/null; \
       [ $? = 2 ] || exit 1; done; \
     node services/trust/main.ts none >/dev/null; node cli/bin.js --help >/dev/null; \
     # Make the files readable regardless of the checkout's umask.
@@ -38,7 +38,7 @@ ENV NODE_ENV=production \
 WORKDIR /app
 COPY --from=app /app /app
 # A new volume inherits the owner of its first mount point.
-RUN install -d -o node -g node -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /managed /workspace /keys/serving /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+RUN install -d -o node -g node -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /managed /workspace /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
     printf '#!/bin/sh\nexec node /app/cli/bin.js "$@"\n' > /usr/local/bin/cotal && chmod 755 /usr/local/bin/cotal
 USER node
 STOPSIGNAL SIGTERM

@@ -4,6 +4,7 @@
 #   broker          one nats-server; deploy/cluster.yml adds two more
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
+#   workflow        the host of workflow runs
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
 name: cotal
@@ -109,6 +110,7 @@ services:
       - keys-auth:/keys/auth
       - keys-delivery:/keys/delivery
       - keys-serving:/keys/serving
+      - keys-workflow:/keys/workflow
       - keys-manager:/keys/manager
       - desk:/desk
     depends_on:
@@ -163,6 +165,17 @@ services:
       COTAL_DELIVERY_KEYS: /keys/{space}
     volumes: ["keys-delivery:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
+
+  workflow:
+    <<: *daemon
+    command: [node, --max-semi-space-size=8, services/workflow/main.ts]
+    environment:
+      <<: *space
+      COTAL_WORKFLOW_KEYS: /keys/{space}
+      COTAL_WORKFLOW_RETENTION_DAYS: ${COTAL_WORKFLOW_RETENTION_DAYS:-}
+    volumes: ["keys-workflow:/keys:ro,nocopy"]
+    # One run may use 128 MiB for its values, and more for its journal.
+    deploy: { resources: { limits: { cpus: "1", memory: 1g } } }
 
   serving:
     <<: *daemon
@@ -245,6 +258,7 @@ volumes:
   keys-auth:
   keys-delivery:
   keys-serving:
+  keys-workflow:
   keys-manager:
   managed:
   workspace:

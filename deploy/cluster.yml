@@ -56,6 +56,10 @@ services:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }
 
+  workflow:
+    environment: { COTAL_SERVERS: *servers }
+    deploy: { replicas: 2 }
+
   serving:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }

@@ -25,6 +25,7 @@ tests:
       - { series: 'up{job="auth-plane", instance="a"}', values: "1x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="workflow", instance="a"}', values: "1x12" }
       - { series: 'up{job="manager", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 45s
@@ -42,10 +43,23 @@ tests:
       - { series: 'up{job="auth-edge", instance="a"}', values: "0x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="workflow", instance="a"}', values: "1x12" }
       - { series: 'up{job="manager", instance="a"}', values: "1x12" }
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing
+
+  - name: CotalRunsStuck
+    interval: 1m
+    input_series:
+      - { series: 'cotal_workflow_open_runs{space="main", state="paused"}', values: "1x20" }
+      - { series: 'cotal_workflow_open_runs{space="lab", state="waiting"}', values: "9x20" }
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: CotalRunsStuck
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations: { summary: Workflow runs in main are paused or keep being retried }
 
   - name: CotalServingStalled
     interval: 15s

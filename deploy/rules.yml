@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}" }
       - alert: CotalDaemonMissing
-        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="manager"}) or absent(up{job="serving"})
+        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="manager"}) or absent(up{job="serving"}) or absent(up{job="workflow"})
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "No {{ $labels.job }} instance is running" }
@@ -100,6 +100,11 @@ groups:
         expr: min by (space) (cotal_auth_certificate_end_seconds) - time() < 14 * 86400
         labels: { severity: warning }
         annotations: { summary: "The public exchange's certificate for {{ $labels.space }} expires within 14 days" }
+      - alert: CotalRunsStuck
+        expr: max by (space) (cotal_workflow_open_runs{state=~"paused|retrying"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "Workflow runs in {{ $labels.space }} are paused or keep being retried" }
       - alert: CotalServingStalled
         expr: max by (space) (cotal_serving_backlog_seconds) > 60
         labels: { severity: critical }
@@ -127,7 +132,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting" }
       - alert: CotalMemory
-        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024
+        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024 or process_resident_memory_bytes{job=~"workflow"} > 900 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit" }

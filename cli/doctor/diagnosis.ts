@@ -28,6 +28,7 @@ import { exchangeAt, exchangeOnce, isUserSpace, checkLocalExchange } from "../au
 import type { Target } from "../connection/target.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
+import { workflowFindings } from "./workflows.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -44,6 +45,7 @@ const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
 const SERVING: Check = { name: "serving", run: (at) => withRail(at, operatorCredentials(at), servingFindings) };
 const AGENTS: Check = { name: "agents", run: (at) => withRail(at, operatorCredentials(at), managerFindings) };
+const WORKFLOWS: Check = { name: "workflows", run: (at) => withRail(at, operatorCredentials(at), workflowFindings) };
 const LIFECYCLES: Check = {
   name: "lifecycles",
   run: (at) => withRail(at, operatorCredentials(at), frozenGateFindings),
@@ -61,7 +63,7 @@ export async function diagnose(target: Target, local: boolean, credentials?: Cre
     ...(local ? [BINARY, PROCESSES] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
     ...(isUserSpace(target) ? [signIn] : []),
-    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, AGENTS] : []),
+    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS, AGENTS] : []),
     space,
     ...(!isOpen && credentials === undefined ? [SERVING] : []),
   ];

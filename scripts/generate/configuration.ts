@@ -16,6 +16,7 @@ import type { Generated } from "./generated.ts";
 import { code, table } from "./markdown.ts";
 import { servingConfig } from "../../services/serving/config.ts";
 import { managerConfig } from "../../services/manager/config.ts";
+import { workflowConfig } from "../../services/workflow/config.ts";
 
 export const CONFIGURATION_FILE = "docs/reference/settings.md";
 
@@ -60,6 +61,7 @@ const DAEMON_DOCS: Record<DaemonName, { config: Pick<Config<unknown>, "settings"
       [DeliveryFile.Observer]: "System-account credential that lists subscriptions; renewed by the trust program",
     },
   },
+  workflow: { config: workflowConfig, files: {} },
   serving: { config: servingConfig, files: {} },
 };
 

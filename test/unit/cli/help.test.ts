@@ -16,7 +16,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   keys: "finish rotate",
   limits: "set show",
   mcp: "config",
-  run: "check simulate",
+  run: "answer cancel check fork list migrate prune resume schedule show simulate start",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add show",

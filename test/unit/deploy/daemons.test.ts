@@ -55,7 +55,7 @@ describe.each(DAEMON_NAMES)("%s", (name) => {
     }
     const rules = read("deploy/rules.yml");
     expect(rules).toContain(`absent(up{job="${container}"})`);
-    const [jobs = ""] = captures(rules, /process_resident_memory_bytes\{job=~"([^"]+)"/g);
+    const jobs = captures(rules, /process_resident_memory_bytes\{job=~"([^"]+)"/g).join("|");
     expect(container).toMatch(new RegExp(`^(?:${jobs})$`));
     expect(read("deploy/cluster.yml")).toContain(`\n  ${container}:`);
   });

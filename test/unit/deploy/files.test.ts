@@ -33,7 +33,7 @@ function servicesOf(...path: string[]): Map<string, string> {
 
 const base = servicesOf("docker-compose.yml");
 const of = (services: ReadonlyMap<string, string>, name: string): string => services.get(name) ?? "";
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery", "serving"];
+const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery", "workflow", "serving"];
 
 describe("A.05 container configuration", () => {
   test("each service has a read-only root, no capability and bounded logs, in the overlays too", () => {
@@ -64,6 +64,7 @@ describe("A.05 container configuration", () => {
       ["keys-auth:/keys:ro,nocopy"],
       ["keys-auth:/keys:ro,nocopy"],
       ["keys-delivery:/keys:ro,nocopy"],
+      ["keys-workflow:/keys:ro,nocopy"],
       ["keys-serving:/keys:ro,nocopy"],
     ]);
     expect([...base.keys()].filter((name) => mounts(name).some((one) => one.startsWith("state:")))).toEqual([
