@@ -44,7 +44,7 @@ export async function executeRun(run: LoadedRun): Promise<Stop> {
   let drainUntil: number | undefined;
 
   const append = (entry: JournalEntry): Promise<void> =>
-    drainUntil !== undefined && entry.kind === "call" && entry.state === "pending"
+    (drainUntil !== undefined || host.stopping.aborted) && entry.kind === "call" && entry.state === "pending"
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
       : journal.append(entry);
   const execution = execute(

@@ -23,7 +23,7 @@ import { chatPosition } from "./waits.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
-const LANGUAGE_CODES: Readonly<Record<AgentFailure, string>> = {
+const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
   permit: "L4001",
   down: "L4002",
   deadline: "L4003",
