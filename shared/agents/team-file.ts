@@ -21,6 +21,7 @@ export type Team = {
   readonly warnings: readonly string[];
 };
 
+export const TEAM_FILE = "cotal.yaml";
 /** Where a project keeps its persona files. */
 export const PERSONA_FOLDER = ".cotal/agents";
 const MAX_TEAM_BYTES = 256 * 1024;
