@@ -35,6 +35,16 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   "Run a team of agents": [
     {
+      name: "init",
+      summary: "Write an example team and workflow",
+      load: async () => (await import("./commands/init.ts")).registerInit,
+    },
+    {
+      name: "team",
+      summary: "Check, start or stop the team in cotal.yaml",
+      load: async () => (await import("./commands/team.ts")).registerTeam,
+    },
+    {
       name: "spawn",
       summary: "Start an agent from a persona",
       load: async () => (await import("./commands/spawn.ts")).registerSpawn,

@@ -1,9 +1,11 @@
 import { extname, join } from "node:path";
 
-/**
- * Returns the file of a program such as `services/auth/main`: TypeScript in a checkout, JavaScript in a build.
- * In both, this module is one directory below the root.
- */
+/** Returns a file that ships with the code. In a checkout and in a build, this module is one directory below the root. */
+export function assetPath(name: string): string {
+  return join(import.meta.dirname, "..", name);
+}
+
+/** Returns the file of a program such as `services/auth/main`: TypeScript in a checkout, JavaScript in a build. */
 export function programPath(name: string): string {
-  return join(import.meta.dirname, "..", name + extname(import.meta.filename));
+  return assetPath(name + extname(import.meta.filename));
 }

@@ -15,6 +15,7 @@ const dir = resolve(values.out ?? join(ROOT, "dist"));
 
 if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
+cpSync(join(ROOT, "examples", "workflows"), join(dir, "examples", "workflows"), { recursive: true });
 
 if (values["js-only"] !== true) {
   await bundleLibrary(dir);

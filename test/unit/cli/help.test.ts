@@ -21,11 +21,12 @@ const GROUPS: Readonly<Record<string, string>> = {
   persona: "add list remove show",
   space: "add show",
   task: "cancel status",
+  team: "check down up",
 };
 const OTHERS =
   "despawn logs ps spawn " +
   "approvals approve deny watch " +
-  "ask backup call cast channels deprovision describe dm doctor down endpoints history join leave login logout mint " +
+  "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
   "pending restore scatter send status tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });

@@ -1,0 +1,84 @@
+/** `cotal init`: writes a small working team and a review workflow. It never overwrites a file. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Command, Option } from "commander";
+import { assetPath } from "../../launcher/program-path.ts";
+import { installedPreset } from "../../services/manager/runner/command.ts";
+import { COMMAND_PRESETS, PRESET_NAMES, type PresetName } from "../../shared/agents/persona.ts";
+import { PERSONA_FOLDER, TEAM_FILE } from "../../shared/agents/team-file.ts";
+import { oneLine } from "../output/text.ts";
+import { type Invocation, handle } from "../program.ts";
+
+type InitOptions = { readonly agent?: PresetName };
+
+const TEAM = `# The agents that \`cotal team up\` keeps running.
+apiVersion: cotal/v1
+kind: Mesh
+agents:
+  coder: ${PERSONA_FOLDER}/coder.md
+  reviewer: ${PERSONA_FOLDER}/reviewer.md
+channels:
+  general:
+    subscribe: [coder, reviewer]
+    allowPublish: [coder, reviewer]
+`;
+
+const CODER =
+  "You implement changes in this project. Keep each change small, run the tests, and summarise what you did.";
+const REVIEWER =
+  "You review changes in this project for correctness and clarity. Name the file and line of each problem. Do not edit files.";
+
+const persona = (agent: PresetName, role: string, instructions: string): string => `---
+agent: ${agent}${agent === "scripted" ? " # fixed replies, no model; use gemini, opencode, qwen, claude or codex for real work" : ""}
+role: ${role}
+permissions: ask # answer its requests with cotal approvals
+quiet: [general] # posts there wake it only if they mention it
+---
+${instructions}
+`;
+
+export function registerInit(program: Command): void {
+  const presets = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
+  const command = program
+    .command("init [directory]")
+    .description("Write a team of two agents and a review workflow. Existing files are kept.")
+    .addOption(new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(presets));
+  handle<InitOptions>(command, init);
+}
+
+async function init({ options, out }: Invocation<InitOptions>, directory = "."): Promise<void> {
+  const agent = options.agent ?? installedPreset(process.env) ?? "scripted";
+  const files = {
+    [TEAM_FILE]: TEAM,
+    [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
+    [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
+    "review.js": readFileSync(assetPath("examples/workflows/review.js"), "utf8"),
+  };
+  const created: string[] = [];
+  const kept: string[] = [];
+  for (const [name, text] of Object.entries(files)) {
+    const path = join(directory, name);
+    if (existsSync(path)) {
+      kept.push(path);
+      continue;
+    }
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text, { flag: "wx" });
+    created.push(path);
+  }
+  out.item(
+    { kind: "init", agent, created, kept },
+    ...created.map((path) => `Created ${oneLine(path)}`),
+    ...kept.map((path) => `Kept the existing ${oneLine(path)}`),
+  );
+  if (!created.some((path) => path.endsWith(".md"))) return;
+  out.lines(
+    "",
+    agent === "scripted"
+      ? "The agents are scripted: they give fixed replies and need no API key. To use a model, change agent in their files."
+      : `The agents run ${agent}, with your own sign-in or API key.`,
+    "",
+    directory === "." ? "Next:" : `Next, in ${oneLine(directory)}:`,
+    ...["up --detach", "team up", "run start review.js"].map((words) => out.style("cyan", `  npx cotal ${words}`)),
+  );
+}
