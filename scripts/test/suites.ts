@@ -30,6 +30,7 @@ const SLOW = [
   "test/broker/provisioner/{hostile,space}.test.ts",
   "test/broker/safety/{attacks,forged-copies}.test.ts",
   "test/broker/serve/abandoned-slots.test.ts",
+  "test/broker/service/without-keys.test.ts",
   "test/broker/trust/{auth,revocation}.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
