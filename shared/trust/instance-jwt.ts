@@ -1,6 +1,6 @@
 /**
  * The JWTs of an instance of a user-defined endpoint. In a space with sign-in the instance holds only a sentinel that
- * names it, and the auth callout mints its permissions at every connect. In a static space it holds those directly.
+ * identifies it, and the auth callout mints its permissions at every connect. In a static space it holds those directly.
  */
 import { Account } from "../grants/row.ts";
 import { dotForm } from "../protocol/base/principals.ts";
@@ -38,13 +38,12 @@ export async function mintInstanceJwt(login: InstanceLogin, { space, limits, ...
   return jwt;
 }
 
-/** Has the name, tags and expiry of the JWT above, so that a client can use either in the same way. */
+/** Not named after the instance, or a login that is about to be rejected would count as one of its connections. */
 export function instanceSentinel(
   space: string,
   { host, instanceId, inboxNonce, userKey, expires }: InstanceLogin,
   issuer: Omit<SentinelRequest, "userKey">,
 ): string {
-  const name = dotForm(servingPrincipal(host.owner, instanceId));
-  const tags = ["profile:service", `space:${space}`, `uid:${instanceId}`, `inbox:${inboxNonce}`];
-  return sentinelUser({ ...issuer, userKey, holder: { name, tags, expires } });
+  const tags = ["profile:service", `space:${space}`, `owner:${host.owner}`, `uid:${instanceId}`, `inbox:${inboxNonce}`];
+  return sentinelUser({ ...issuer, userKey, holder: { tags, expires } });
 }

@@ -27,14 +27,14 @@ export type SentinelRequest = {
   readonly userKey: string;
   readonly nowSeconds: number;
   /** For the sentinel of one endpoint instance, whose key the callout verifies (`instance-jwt.ts`). */
-  readonly holder?: { readonly name: string; readonly tags: readonly string[]; readonly expires: number };
+  readonly holder?: { readonly tags: readonly string[]; readonly expires: number };
 };
 
 export function sentinelUser({ account, signer, userKey, nowSeconds, holder }: SentinelRequest): string {
   return signedJwt(
     {
       sub: userKey,
-      name: holder?.name ?? "sentinel",
+      name: "sentinel",
       iat: nowSeconds,
       exp: holder?.expires ?? nowSeconds + SENTINEL_LIFE_SECONDS,
       nats: {

@@ -62,7 +62,8 @@ async function startEagerHost(url: string, session: Awaited<ReturnType<typeof co
       authenticator: trackAuthenticator({ jwt: () => credential?.jwt ?? "", sign }, instanceId).authenticate,
       reconnect,
       maxReconnectAttempts: -1,
-      reconnectTimeWait: 500,
+      reconnectTimeWait: 10,
+      reconnectJitter: 0,
       ignoreAuthErrorAbort: reconnect,
       ignoreClusterUpdates: true,
     });

@@ -6,15 +6,15 @@
  * 1. The sentinel grants nothing. The key and the permissions come from the ledger, and the signature is verified here,
  *    because the broker leaves that to the callout.
  * 2. An instance may connect only while the actor that hosts it could connect, with the capability `serve`.
- * 3. Only an attempt with a genuine sentinel and signature counts against the instance's rate limit. Any other counts
- *    against its address.
+ * 3. An attempt with a genuine sentinel is rate-limited by its key, so that a predecessor cannot use up its successor's
+ *    allowance. Any other counts against its address.
  */
 import { z } from "zod";
 import { isOpenFor, readLogin } from "../../../shared/ledger/serving/login.ts";
 import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { ACCOUNT_NKEY, LIFECYCLE_UID, USER_NKEY } from "../../../shared/protocol/base/grammar.ts";
-import { type Principal, connId, parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { connId } from "../../../shared/protocol/base/principals.ts";
 import { type NatkeyRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import {
   EndpointCredentialRow,
@@ -38,7 +38,7 @@ type Options = AdmissionOptions & {
 };
 
 type Claimed = {
-  readonly principal: Principal;
+  readonly owner: string;
   readonly instanceId: string;
   readonly userKey: string;
   readonly issuer: string;
@@ -46,7 +46,6 @@ type Claimed = {
 
 const SentinelClaims = z.object({
   sub: z.string().regex(USER_NKEY),
-  name: z.string(),
   nats: z.object({ tags: z.array(z.string()) }),
 });
 
@@ -67,17 +66,20 @@ function claimedInstance({
   const claims = SentinelClaims.safeParse(verified.claims).data;
   if (claims === undefined || !verifyNative(claims.sub, Buffer.from(nonce), Buffer.from(sig, "base64")))
     return undefined;
-  const principal = parseDotForm(claims.name);
-  const instanceId = claims.nats.tags.find((tag) => tag.startsWith("uid:"))?.slice("uid:".length) ?? "";
-  if (principal === undefined || !LIFECYCLE_UID.test(instanceId)) return undefined;
-  return { principal, instanceId, userKey: claims.sub, issuer: verified.issuer };
+  const tag = (prefix: string): string =>
+    claims.nats.tags.find((text) => text.startsWith(prefix))?.slice(prefix.length) ?? "";
+  const instanceId = tag("uid:");
+  if (!LIFECYCLE_UID.test(instanceId)) return undefined;
+  return { owner: tag("owner:"), instanceId, userKey: claims.sub, issuer: verified.issuer };
 }
 
 async function admit(request: CalloutRequest, options: Options, claimed: Claimed): Promise<Verdict> {
   const { space, front, limits, ledger, now } = options;
   const startedAt = now();
   const isGenuine = claimed.issuer === options.sentinelSigner;
-  const exceeded = isGenuine ? limits.chargePrincipal(claimed.principal) : limits.chargeHost(request.client.host);
+  const exceeded = isGenuine
+    ? limits.chargePrincipal({ owner: claimed.owner, actor: claimed.userKey })
+    : limits.chargeHost(request.client.host);
   if (exceeded !== undefined) return { kind: "deny", denial: denials.limited(exceeded) };
   const login = await requireLogin(options, claimed);
   const issuer = { space, accountKey: front.account, signer: front.signer, limits: options.connection() };
