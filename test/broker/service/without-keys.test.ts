@@ -3,6 +3,8 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { decodeJwt } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { lookUpAccess } from "../../../cli/mcp/access.ts";
+import type { Output } from "../../../cli/output/output.ts";
 import { readJson } from "../../../shared/broker/storage/json-rows.ts";
 import { agentExchange } from "../../../shared/client/auth/agent-exchange.ts";
 import { requestBearer } from "../../../shared/client/auth/exchange.ts";
@@ -107,9 +109,8 @@ test("the agents' route of the exchange signs no person in, and cotal mcp refuse
   const request = { space: "main", actor: "cli", idToken: "a.b.c" };
   await expect(requestBearer(exchangeOf(plane)(), request)).rejects.toThrow("only the secret of a managed agent");
   await plane.json("actor", "grant", "approver", "--capability", "approve");
-  const mcp = plane.start("mcp", "--as", "approver");
-  await mcp.waitForOutput("the capability approve");
-  await mcp.ended;
+  const access = lookUpAccess({ as: "approver", state: plane.state }, {} as Output);
+  await expect(access).rejects.toThrow("the capability approve");
 });
 
 test("W9.12 the manager-caller view selects the space's own manager", async () => {
