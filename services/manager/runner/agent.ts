@@ -48,7 +48,16 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const queue = new InputQueue(store);
   const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
   const workflows = createWorkflowTurns(dir, store, queue);
-  const context: TurnContext = { ...runner, session, store, queue, accepts, permissions, workflows };
+  const context: TurnContext = {
+    ...runner,
+    session,
+    store,
+    queue,
+    accepts,
+    permissions,
+    workflows,
+    sending: new Set(),
+  };
   for (const input of store.state.unread.filter(({ from }) => accepts(from))) queue.add(input);
   // In an open space this creates the inbox, which must exist before the agent is reported as ready.
   await session.listen({ role: false });
@@ -67,7 +76,11 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   const { session, queue, store, transcript } = context;
   const stopReading = readInbox(
     session,
-    (item) => (item.kind === "ask" && !scheduler.fetchesRole ? item.nak(0) : admit(context, item)),
+    async (item) => {
+      if (context.sending.size > 0) await Promise.allSettled(context.sending);
+      if (item.kind === "ask" && !scheduler.fetchesRole) item.nak(0);
+      else admit(context, item);
+    },
     (message) => transcript.add("runner", `Inbox error: ${message}`),
   );
   context.onStop(async (how) => {

@@ -32,6 +32,8 @@ export type Preset = {
   readonly sessionMeta?: Record<string, unknown>;
 };
 
+const GEMINI_API = "https://generativelanguage.googleapis.com";
+
 const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
@@ -43,18 +45,14 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
     signIn: "set GEMINI_API_KEY before cotal up, or run gemini once to sign in",
     toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
     passes: ["model"],
-    configure: ({ persona, env, write }) => {
-      // Gemini starts a conversation with only a key, but reopens one only if a sign-in method is selected too.
-      const defaults = JSON.stringify({ security: { auth: { selectedType: "gemini-api-key" } } });
-      const path = (): string => env["GEMINI_CLI_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", defaults);
-      return {
-        args: ["--acp", ...modelFlag(persona)],
-        env: {
-          GEMINI_CLI_NO_RELAUNCH: "true",
-          ...("GEMINI_API_KEY" in env ? { GEMINI_CLI_SYSTEM_DEFAULTS_PATH: path() } : {}),
-        },
-      };
-    },
+    configure: ({ persona, env }) => ({
+      args: ["--acp", ...modelFlag(persona)],
+      env: {
+        GEMINI_CLI_NO_RELAUNCH: "true",
+        // With only a key and no sign-in method in its settings, Gemini reopens a conversation only if this is set.
+        ...("GEMINI_API_KEY" in env ? { GOOGLE_GEMINI_BASE_URL: env["GOOGLE_GEMINI_BASE_URL"] ?? GEMINI_API } : {}),
+      },
+    }),
   },
   opencode: {
     driver: "acp",

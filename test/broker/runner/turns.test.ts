@@ -104,6 +104,20 @@ describe("an ACP agent", () => {
     next.end();
   });
 
+  test("a peer's own question is not taken for its answer, but an answer without replyTo is", async () => {
+    const { id } = await ann.dm(agent.id, "ask bob");
+    const turn = await agent.nextTurn();
+    await agent.tool("cotal_dm", { to: "bob", text: "well?", replyTo: id });
+    turn.end();
+    expect((await nextMessage(bob)).replyTo).toBeUndefined();
+    await bob.dm(agent.id, "another question", { contextId: "bob's turn" });
+    (await agent.nextTurn()).end("for bob");
+    expect((await nextMessage(bob)).text).toBe("for bob");
+    await bob.dm(agent.id, "yes");
+    (await agent.nextTurn()).end("for ann");
+    expect(await nextMessage(ann)).toMatchObject({ text: "for ann", replyTo: id });
+  });
+
   test("quiet posts wait for a turn, muted posts are dropped, and a mention is answered where the agent may", async () => {
     await ann.send("noise", "muted post");
     await ann.send("calm", "quiet post");

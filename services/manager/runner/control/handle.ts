@@ -67,6 +67,8 @@ const KILL_MS = 2000;
 const RECONNECT_MS = 15;
 /** There is one runner per agent and it is mostly idle, so memory matters more than throughput. */
 const NODE_FLAGS = ["--max-semi-space-size=1", "--v8-pool-size=1"];
+/** Saves about 8 MiB. Only a terminal emulator needs the optimising compilers. */
+const NO_OPTIMISER = ["--no-opt", "--no-maglev"];
 
 /** Calls for one directory must not overlap. */
 export async function startRunner(directory: string, launch: Launch, env = process.env): Promise<Runner> {
@@ -81,8 +83,9 @@ export async function startRunner(directory: string, launch: Launch, env = proce
   const status: RunnerStatus = { state: "starting", turns, tokens, permissions: [] };
   replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
 
+  const flags = input.command.preset === "terminal" ? NODE_FLAGS : [...NODE_FLAGS, ...NO_OPTIMISER];
   const crashLog = openSync(join(dir, AgentFile.Crash), "a", 0o600);
-  const child = spawn(process.execPath, [...NODE_FLAGS, runnerProgram("main", launch.build), dir], {
+  const child = spawn(process.execPath, [...flags, runnerProgram("main", launch.build), dir], {
     cwd: "/",
     env: basicEnvironment(env, (name) => name === "NODE_COMPILE_CACHE"),
     detached: true,

@@ -30,13 +30,14 @@ export function collectUpdates(transcript: Transcript): TurnUpdates {
     const title = call.title ?? "Tool call";
     if (!running.has(call.toolCallId)) {
       endPassage();
-      const input = call.rawInput === undefined ? "" : JSON.stringify(call.rawInput);
-      transcript.add("tool", `${title} ${input === "{}" ? "" : transcript.clean(input, MAX_INPUT_LENGTH)}`);
+      transcript.add("tool", title);
     }
     running.set(call.toolCallId, call);
     if (call.status !== "completed" && call.status !== "failed") return;
     running.delete(call.toolCallId);
-    transcript.add("tool", `${title}: ${call.status}`);
+    // Most agents report the input only after they have announced the call.
+    const input = call.rawInput === undefined ? "" : transcript.clean(JSON.stringify(call.rawInput), MAX_INPUT_LENGTH);
+    transcript.add("tool", `${title}: ${call.status} ${input}`);
   };
   return {
     add: (update) => {

@@ -24,7 +24,7 @@ function at(value: unknown, ...path: string[]): unknown {
 
 export function explainError(error: unknown): { message: string; outage: ConditionCode | undefined } {
   const code = at(error, "code");
-  const data = at(error, "data", "details") ?? at(error, "data") ?? "";
+  const data = at(error, "data", "details") ?? (code === AUTH_REQUIRED ? "" : at(error, "data")) ?? "";
   const message = [at(error, "message"), typeof data === "string" ? data : JSON.stringify(data)]
     .filter(Boolean)
     .join(": ");

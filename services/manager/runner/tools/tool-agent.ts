@@ -15,6 +15,8 @@ import type { Turn, TurnContext } from "../turns/turn.ts";
 
 export type ToolHost = TurnContext & { readonly turn: () => Turn | undefined };
 
+type Send = (options: MessageOptions) => Promise<Sent>;
+
 const MAX_DELEGATIONS = 128;
 
 export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent {
@@ -37,48 +39,52 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
 
 /** A message to the requester is the answer. Any other is sent on the requester's behalf, who gets the outcome. */
 function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
-  const { session, store } = host;
-  const link = async (
-    isAnswer: (request: Request) => boolean,
-    send: (defaults: MessageOptions) => Promise<Sent>,
-    to?: string,
-  ): Promise<Sent> => {
-    const turn = host.turn();
-    if (turn?.request === undefined) return send({});
-    const { request } = turn;
-    if (isAnswer(request)) {
-      const answer = await send({ replyTo: request.id });
-      turn.answered = true;
-      return answer;
-    }
-    const sent = await send({});
-    pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
-    store.save();
-    return sent;
-  };
+  const { session } = host;
   return {
-    dm: (to, content, options) =>
-      link(
-        ({ from }) => from === to,
-        (defaults) => session.dm(to, content, { ...defaults, ...options }),
-        to,
-      ),
-    ask: (role, content, options) =>
-      link(
-        () => false,
-        () => session.ask(role, content, options),
-      ),
-    send: (channel, content, options) => {
-      const mentions = options?.mentions ?? (typeof content === "string" ? extractMentions(content) : []);
-      return link(
-        (request) =>
-          request.channel === concreteChannel(channel) &&
-          (options?.replyTo === request.id ||
-            mentions.every((name) => name.toLowerCase() === request.name.toLowerCase())),
-        (defaults) => session.send(channel, content, { ...defaults, ...options }),
-      );
+    dm: (to, content, options = {}) => {
+      const send: Send = (linked) => session.dm(to, content, linked);
+      const turn = host.turn();
+      return turn?.request?.from === to
+        ? sendAnswer(turn, turn.request, send, options)
+        : sendQuestion(host, send, options, to);
+    },
+    ask: (role, content, options = {}) => sendQuestion(host, (linked) => session.ask(role, content, linked), options),
+    send: (channel, content, options = {}) => {
+      const send: Send = (linked) => session.send(channel, content, linked);
+      const turn = host.turn();
+      if (turn?.request?.channel !== concreteChannel(channel)) return sendQuestion(host, send, options);
+      const { name } = turn.request;
+      const mentions = options.mentions ?? (typeof content === "string" ? extractMentions(content) : []);
+      const asksAnother =
+        options.replyTo !== turn.request.id && mentions.some((other) => other.toLowerCase() !== name.toLowerCase());
+      return asksAnother ? sendQuestion(host, send, options) : sendAnswer(turn, turn.request, send, options);
     },
   };
+}
+
+async function sendAnswer(turn: Turn, request: Request, send: Send, options: MessageOptions): Promise<Sent> {
+  const sent = await send({ ...options, replyTo: request.id });
+  turn.answered = true;
+  return sent;
+}
+
+function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: string): Promise<Sent> {
+  const { store, sending } = host;
+  const turn = host.turn();
+  if (turn === undefined) return send(options);
+  const { request } = turn;
+  // Models copy the request's id into `replyTo`, which would make the peer take the question for a reply.
+  const { replyTo, ...withoutReplyTo } = options;
+  const recorded = send({ ...(replyTo === request?.id ? withoutReplyTo : options), contextId: turn.key }).then(
+    (sent) => {
+      if (request === undefined) return sent;
+      pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
+      store.save();
+      return sent;
+    },
+  );
+  sending.add(recorded);
+  return recorded.finally(() => sending.delete(recorded));
 }
 
 /** Lets a turn wait for replies and posts, which are acknowledged with it. Other requests wait for their own turn. */

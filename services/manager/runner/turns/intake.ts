@@ -27,7 +27,7 @@ export function keyOf({ kind, from, id, receivedSeq, ts }: InboxItem): string {
 /** Passes each message to `receive` until the session ends or the returned function is called. */
 export function readInbox(
   session: Session,
-  receive: (item: InboxItem) => void,
+  receive: (item: InboxItem) => Promise<void> | void,
   onError: (message: string) => void,
 ): () => void {
   const open = (): ReturnType<Session["inbox"]> => session.inbox({ autoAck: false, role: false });
@@ -38,7 +38,7 @@ export function readInbox(
       // An error ends the iterator, but the inbox may recover.
       if (next === undefined) inbox = open();
       else if (next.done === true) return;
-      else receive(next.value);
+      else await receive(next.value);
     }
   };
   void read();

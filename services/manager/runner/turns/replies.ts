@@ -35,7 +35,8 @@ export function requestOf(item: InboxItem, me: Session["me"]): Request | undefin
 
 /** If the message answers something that the agent asked on someone's behalf, returns that person's request. */
 export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Request | undefined {
-  const isUnmarked = item.kind === "dm" && item.replyTo === undefined && !isPerson(item);
+  // A managed peer's own question has a `contextId`, so two questions that cross are not mistaken for answers.
+  const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item);
   const match = delegations.find(({ id, to, at }) =>
     isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
   );

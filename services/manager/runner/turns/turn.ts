@@ -27,6 +27,8 @@ export type TurnContext = RunnerContext & {
   readonly accepts: Accepts;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
+  /** Questions that are being sent. A quick reply can arrive before its question is recorded, so intake waits. */
+  readonly sending: Set<Promise<unknown>>;
 };
 
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
@@ -183,6 +185,6 @@ export class Turn {
 
 /** Rewrites one of a prompt's JSON lines for the people who read the transcript. */
 function readable(line: string): string {
-  const { kind, from, name, channel, step, text } = JSON.parse(line) as Record<string, string | undefined>;
-  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? from}: ${text ?? step ?? ""}`;
+  const { kind, from, name, channel, run, step, text } = JSON.parse(line) as Record<string, string | undefined>;
+  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? step ?? "(no text)"}`;
 }
