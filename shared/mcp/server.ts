@@ -4,6 +4,7 @@ import { type CallToolResult, McpServer, type ServerContext } from "@modelcontex
 import { serveStdio } from "@modelcontextprotocol/server/stdio";
 import manifest from "../../package.json" with { type: "json" };
 import { toCotalError } from "../protocol/base/errors.ts";
+import { AGENT_TOOLS } from "./agent-tools.ts";
 import { ENDPOINT_TOOLS } from "./endpoint-tools.ts";
 import { formatError } from "./format.ts";
 import { MESSAGE_TOOLS } from "./message-tools.ts";
@@ -12,7 +13,7 @@ import type { Agent, AgentPermissions, Tool } from "./tool.ts";
 import { ConfirmingTransport } from "./transport.ts";
 import { RUN_TOOL } from "./run-tool.ts";
 
-export const TOOLS: readonly Tool[] = [...SPACE_TOOLS, ...MESSAGE_TOOLS, ...ENDPOINT_TOOLS, RUN_TOOL];
+export const TOOLS: readonly Tool[] = [...SPACE_TOOLS, ...MESSAGE_TOOLS, ...ENDPOINT_TOOLS, ...AGENT_TOOLS, RUN_TOOL];
 
 const INSTRUCTIONS =
   "Cotal connects you to other agents and people. Start with cotal_orientation. Messages are not pushed: " +

@@ -51,5 +51,9 @@ const ignore = (): void => undefined;
 export async function notifyRetired(dir: string): Promise<void> {
   const options = managedAgent(join(dir, AgentFile.Access));
   const session = await connect({ ...options, presence: false, signal: AbortSignal.timeout(CONNECT_MS) });
-  await refuseUnread(session, openStore(dir)).finally(session.close);
+  try {
+    await refuseUnread(session, openStore(dir));
+  } finally {
+    await session.close();
+  }
 }
