@@ -175,6 +175,16 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/call.ts")).registerCall,
     },
     {
+      name: "submit",
+      summary: "Start an action and follow its progress",
+      load: async () => (await import("./commands/goal.ts")).registerSubmit,
+    },
+    {
+      name: "goal",
+      summary: "List, show, cancel or resume submitted work",
+      load: async () => (await import("./commands/goal.ts")).registerGoal,
+    },
+    {
       name: "cast",
       summary: "Send a command without waiting for a reply",
       load: async () => (await import("./commands/call.ts")).registerCall,

@@ -19,7 +19,7 @@ import { indented, oneLine } from "../output/text.ts";
 import { endpointName } from "./endpoints.ts";
 import { examples } from "../output/help.ts";
 
-type RequestOptions = {
+export type RequestOptions = {
   readonly args?: string;
   readonly deadline?: number;
   readonly target?: string;
@@ -53,18 +53,19 @@ export function registerScatter(program: Command): void {
   );
 }
 
-function addCommand(program: Command, name: string, description: string): Command {
+export function addCommand(
+  program: Command,
+  name: string,
+  description: string,
+  deadline = "overall time limit",
+): Command {
   return program
     .command(name)
     .description(description)
     .addArgument(new Argument("<endpoint>", "endpoint name, such as provisioner or com.acme.deploy"))
     .addArgument(new Argument("<command>", "command name (see cotal describe ENDPOINT)"))
     .option("--args <json>", "arguments as JSON, @FILE, or - for stdin")
-    .option(
-      "--deadline <time>",
-      "overall time limit, such as 500ms, 15s or 2m (default: 15s)",
-      durationOption("--deadline"),
-    )
+    .option("--deadline <time>", `${deadline}, such as 500ms, 15s or 2m (default: 15s)`, durationOption("--deadline"))
     .option("--target <who>", "actor that a targeted command applies to: self, or OWNER.ACTOR with --uid")
     .option("--uid <uid>", "lifecycle UID of the target")
     .addOption(new Option("--mode <mode>", "authorization mode for the target (default: owner)").choices(MODES));
@@ -91,7 +92,7 @@ async function withEndpoint<T>(
   return withRail(location, credentials, (rail) => run(rail, endpoint, args, commandOptions));
 }
 
-function parseTarget({ target, uid, mode }: RequestOptions): CallTarget | undefined {
+export function parseTarget({ target, uid, mode }: RequestOptions): CallTarget | undefined {
   if (target === undefined) {
     if (uid === undefined && mode === undefined) return undefined;
     throw new UsageError("--uid and --mode require --target", { next: "add --target OWNER.ACTOR" });
@@ -177,6 +178,6 @@ function printNoReply(out: Output, kind: keyof typeof NO_REPLY_TEXT, { instanceI
   out.item({ kind, instanceId, epoch }, `${instanceId}  ${NO_REPLY_TEXT[kind]}`);
 }
 
-function jsonText(data: unknown): string {
+export function jsonText(data: unknown): string {
   return indented(JSON.stringify(data ?? null, undefined, 2), 0);
 }

@@ -22,6 +22,7 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 
 /** Other tests that take too long for `npm test`. A quicker test must cover the same feature. */
 const SLOW = [
+  "test/e2e/cli-goals.test.ts",
   "test/broker/bench/*.test.ts",
   "test/broker/broker/store-upgrade.test.ts",
   "test/broker/client/evictions.test.ts",

@@ -6,6 +6,7 @@
  * - `owner.secret`: the secret that owner tokens are derived from. It grants no access.
  * - `<part>.jsonl`: one line per message or KV row, in stream order.
  * - `consumers.jsonl`: the position of each durable consumer.
+ * - `goals.jsonl`: each decision on a submission, and its result.
  * - `markers.jsonl`: the fan-out position of each member group.
  *
  * Invariants

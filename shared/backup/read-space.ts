@@ -45,6 +45,7 @@ import {
   partStream,
   sealManifest,
 } from "./format.ts";
+import { GOALS, goalLines } from "./goals.ts";
 import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
@@ -96,6 +97,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
       messages: lines,
     };
   }
+  await write(GOALS, goalLines(nc, space));
   for (const part of rows) await write(partFile(part), rowLines(nc, space, part));
   for (const name of [OWNER_SECRET, DEV_PERSON]) {
     if (name === OWNER_SECRET || existsSync(join(folder, name))) files.push(await digestFile(folder, name));

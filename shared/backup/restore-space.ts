@@ -45,6 +45,7 @@ import {
   partFile,
   partStream,
 } from "./format.ts";
+import { restoreGoals } from "./goals.ts";
 import { readLines } from "./lines.ts";
 import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "./plan.ts";
@@ -123,6 +124,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   const actors = await writeActors(authority);
   const { count: memberships, revisions } = await writeMembers(writer, options, plan);
   for (const name of plan.roles) await ensureConsumer(nc, roleConsumer(space, roleOf(name)));
+  await restoreGoals({ store: nc, writer, space }, folder, manifest, plan);
   await enrolAll(authority);
   onStep("actors enrolled", plan.enrolled.size);
   for (const { group, row } of markers.values()) {

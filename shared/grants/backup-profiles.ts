@@ -8,6 +8,7 @@ import { inboxGrant, jsApi, kvKey, sys } from "../protocol/base/broker-subjects.
 import { type BucketKey, bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { spaceSubjects } from "../protocol/base/subjects.ts";
 import type { HolderScope } from "./client-profiles.ts";
+import { goalBackupRows, goalRestoreRows } from "./journal-profiles.ts";
 import { Account, type Row, pub, sub } from "./row.ts";
 import { stateRecordRows } from "./state-profile.ts";
 import { runBackupRows, runRestoreRows } from "./workflow-profiles.ts";
@@ -38,6 +39,7 @@ export function backupReaderRows(scope: HolderScope): Row[] {
       pub(store, api(spaceNames(scope.space).srv), "read serving data"),
     ),
     ...runBackupRows(scope.space),
+    ...goalBackupRows(scope.space),
     ...messageStreams.map((stream) => pub(store, jsApi.consumerList(stream), "read consumer positions")),
   ];
 }
@@ -73,6 +75,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
     ),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
     ...runRestoreRows(scope.space),
+    ...goalRestoreRows(scope.space),
     ...stateRecordRows(scope.space),
     ...LEDGER_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "restore ledger rows")),
     ...RECORD_FAMILIES.map((family) => pub(store, kvKey(bucket.records, `${family}.>`), "restore ledger rows")),

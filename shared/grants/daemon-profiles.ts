@@ -157,6 +157,11 @@ export function provisionerRows(scope: ServeScope): Row[] {
       pub(store, jsApi.consumerList(stream), "count unacknowledged messages for space checks"),
       pub(store, jsApi.consumerReset(stream, "*"), "rewind consumers after a stream rollback"),
     ]),
+    ...[names.epj, names.epf].flatMap((stream) =>
+      [jsApi.consumerList(stream), jsApi.consumerInfo(stream, "*"), jsApi.consumerReset(stream, "*")].map((subject) =>
+        pub(store, subject, "rewind consumers after a stream rollback"),
+      ),
+    ),
     ...READ_BUCKETS.flatMap((key) => {
       const stream = bucketStream(names.bucket[key]);
       return [

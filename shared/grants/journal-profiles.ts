@@ -95,3 +95,16 @@ export function obligationDrainRows(space: string): Row[] {
     (subject) => pub(store, subject, "§13.1 settle obligations at retirement"),
   );
 }
+
+export function goalBackupRows(space: string): Row[] {
+  const { epf } = spaceNames(space);
+  return [jsApi.streamInfo(epf), jsApi.messageGet(epf)].map((subject) =>
+    pub(store, subject, "read decisions and results"),
+  );
+}
+
+export function goalRestoreRows(space: string): Row[] {
+  const facts = (["dec", "goal", "eff"] as const).map((family) => journal.factFilter(space, family));
+  const status = kvKey(spaceNames(space).bucket.records, recordFilter("goal", "status"));
+  return [...facts, status].map((subject) => pub(store, subject, "restore decisions and results"));
+}

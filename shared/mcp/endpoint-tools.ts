@@ -7,6 +7,7 @@ import { dotForm } from "../protocol/base/principals.ts";
 import type { SchemaClosure } from "../protocol/contract/closure.ts";
 import { AuthzMode } from "../protocol/endpoint/grammar.ts";
 import { formatList, formatObject } from "./format.ts";
+import { awaitGoal, continueGoal, submitIfAction } from "./goal-calls.ts";
 import { NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";
 
 export const ENDPOINT_TOOLS: readonly Tool[] = [
@@ -56,10 +57,15 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
         .optional()
         .describe("JSON text"),
       target: z.string().optional().describe('For a command with targets: "self" or a peer'),
+      goal: z.string().optional().describe("Id of an unfinished goal"),
     }),
-    run: async ({ endpoint, command, args = "", target = "" }, { session }) => {
+    run: async ({ endpoint, command, args = "", target = "", goal = "" }, { session, signal }) => {
+      const input = parseArguments(args);
+      if (goal !== "") return continueGoal(session.goals.open(endpoint, goal), command, input, signal);
       const options = target === "" ? {} : { target: await resolveCallTarget(session, target) };
-      const { data } = await session.endpoints.call(endpoint, command, parseArguments(args), options);
+      const submitted = await submitIfAction(session, endpoint, command, input, options);
+      if (submitted !== undefined) return awaitGoal(submitted, signal);
+      const { data } = await session.endpoints.call(endpoint, command, input, options);
       return formatObject({ result: data ?? null });
     },
   }),

@@ -4,6 +4,7 @@
  * With `--json` each line is an object with `bench, metric, value, unit, bare, ratio, n`. Otherwise the output is a
  * table with targets and baseline descriptions. Exits with 2 on a usage error.
  */
+import { actions } from "./actions.ts";
 import { call } from "./call.ts";
 import { callout } from "./callout.ts";
 import { cli } from "./cli.ts";
@@ -21,6 +22,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   idle,
   callout,
   call,
+  actions,
   fanout,
   ends,
   load,

@@ -3,6 +3,7 @@ import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { startClusterWorld } from "../support/cluster-world.ts";
 import { type Project, createGitUrl, installInEmptyProject, packTarball } from "../support/installed-package.ts";
 import { freePort } from "../support/nats-server.ts";
 
@@ -62,6 +63,34 @@ describe.each([
 
   test("a JavaScript program sends and receives", async () => {
     expect(await project.run("node", "messaging.mjs", server)).toBe("dm from alice: hello");
+  });
+
+  describe.runIf(createSource === packTarball)("an endpoint finishes an action after SIGKILL", () => {
+    const ENDPOINT = "com.example.builder";
+    const expectRecovery = async (first: string, second: string, ...files: string[]): Promise<void> => {
+      await expect(project.run("node", "action.mjs", first, ...files)).rejects.toMatchObject({ signal: "SIGKILL" });
+      expect(await project.run("node", "action.mjs", second, ...files)).toBe("started\nstarted\nbuilt");
+    };
+
+    test("on one broker, with sign-in", async () => {
+      const { principal } = JSON.parse(await cotal("whoami", "--json")) as { principal: string };
+      await cotal("endpoint", "assign", ENDPOINT, "--owner", principal.split(".")[0] ?? "");
+      await cotal("actor", "grant", "builder", "--capability", `serve,${ENDPOINT}`);
+      await expectRecovery(server, server);
+    }, 120_000);
+
+    test("on three brokers, with static credentials", async ({ onTestFinished }) => {
+      const { cluster, servers, stop } = await startClusterWorld();
+      onTestFinished(stop);
+      const [first = "", second = "", third = ""] = servers;
+      const administer = (...args: string[]) =>
+        cotal(...args, "--owner", "acme", "--state", cluster.state, "--server", first);
+      await administer("mint", "--actor", "host", "--capability", "serve", "--out", "host.creds");
+      await administer("endpoint", "assign", ENDPOINT);
+      await project.run("node", "action.mjs", first, "host.creds");
+      await administer("mint", "--actor", "caller", "--capability", ENDPOINT, "--out", "caller.creds");
+      await expectRecovery(second, third, "host.creds", "caller.creds");
+    }, 240_000);
   });
 
   test("the exports share one CotalError class and the application's zod", async () => {

@@ -3,7 +3,7 @@ import { vi } from "vitest";
 
 /** Commands that start no other program and handle no signals. */
 const COMMANDS: ReadonlySet<string> = new Set(
-  "actor call cast channel channels describe dm endpoints history join leave limits mint pending send trace who whoami".split(
+  "actor call cast channel channels describe dm endpoints goal submit history join leave limits mint pending send trace who whoami".split(
     " ",
   ),
 );

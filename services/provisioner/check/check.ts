@@ -9,6 +9,7 @@ import type { SpaceContext } from "../context.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";
 import { MAX_FINDINGS, differs, warning } from "./finding.ts";
+import { goals } from "./goals.ts";
 import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
@@ -24,6 +25,7 @@ const CHECKED = [
   "gates of serving instances",
   "member groups",
   "role queues",
+  "goals",
   "stream rollbacks",
   "record writer",
   "timers",
@@ -50,6 +52,7 @@ export async function check(context: SpaceContext) {
     lifecycles(context, brokerNow()),
     groups(context, () => Promise.resolve(brokerNow())),
     queues(context, brokerNow()),
+    goals(context),
     rollbacks(context, brokerNow()),
     foreignProtocols(context),
     endpointGates(context.serving, brokerNow()),

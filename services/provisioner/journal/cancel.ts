@@ -24,7 +24,11 @@ export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMod
   const status = await retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
     const before = await readStatusRow(journal, goal);
     const result = await readResult(journal, goal);
-    if (result !== undefined) throw alreadyFinished(goal, result);
+    if (result !== undefined) {
+      // An earlier request may have been interrupted before it signalled.
+      void signalExecutor(journal, goal, before.row);
+      throw alreadyFinished(goal, result);
+    }
     // A goal that never started has nothing to clean up.
     const cancel = before.row.attempt === 0 || before.row.cancel === "terminate" ? "terminate" : mode;
     return writeStatusRow(journal, goal, before, { state: "cancelling", cancel });

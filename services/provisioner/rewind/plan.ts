@@ -26,7 +26,14 @@ export type Rewind = z.infer<typeof Rewind>;
 const LEADER_LAG_MS = 250;
 const PROBE_TTL_NS = 1e9;
 
-export const consumedStreams = ({ names }: SpaceStore): string[] => [names.dm, names.dlv, names.task, names.epr];
+export const consumedStreams = ({ names }: SpaceStore): string[] => [
+  names.dm,
+  names.dlv,
+  names.task,
+  names.epr,
+  names.epj,
+  names.epf,
+];
 
 const startOf = ({ config }: ConsumerState): number => Number(config["opt_start_seq"] ?? 1);
 
@@ -60,7 +67,7 @@ export async function planRewinds(context: SpaceStore, stream: string, validAtMs
     const { name, delivered, ackFloor, out, createdAt } = consumer;
     let to = 0;
     // Inboxes resume at the last safe sequence. Other consumers restart from 0, which is harmless: the role queue holds
-    // only unfinished requests, and repeated status reports are ignored.
+    // only unfinished requests, and repeated status reports, submissions and decisions are ignored.
     if (stream === context.names.dm || stream === context.names.dlv) {
       validSeq ??= await lastSeqBefore(context, stream, validAtMs);
       // If any deliveries are unacknowledged (`out`), go back far enough to repeat them.

@@ -9,7 +9,7 @@ import { spaceNames } from "../base/names.ts";
 import { ROOT, spaceToken } from "../base/subjects.ts";
 import { type Values, form, splitSubject, writeToken } from "../endpoint/forms.ts";
 import { type TargetBlock, grantBlockTokens } from "../endpoint/modes.ts";
-import { endpointName, endpointToken } from "../endpoint/names.ts";
+import { endpointName, endpointToken, isEndpointName } from "../endpoint/names.ts";
 import { type Caller, Rail, railPrefix } from "../endpoint/rails.ts";
 import { type FactTopic, factTopic } from "../endpoint/topics.ts";
 import { recordKey } from "../ledger/record-kinds.ts";
@@ -134,11 +134,11 @@ export const goalCommandReplies = (space: string, instanceId: string, epoch: num
 /** The queue group of the provisioners. */
 export const JOURNAL_QUEUE = "journal";
 
-const CANONICALIZER_PREFIX = "canon_";
-
-export const canonicalizerDurable = (endpoint: string): string => `${CANONICALIZER_PREFIX}${endpointToken(endpoint)}`;
+export const canonicalizerDurable = (endpoint: string): string => `canon_${endpointToken(endpoint)}`;
 export const effectsDurable = (endpoint: string): string => `eff_${endpointToken(endpoint)}`;
 
-/** Reverses `canonicalizerDurable`. */
-export const canonicalizedEndpoint = (durable: string): string | undefined =>
-  durable.startsWith(CANONICALIZER_PREFIX) ? endpointName(durable.slice(CANONICALIZER_PREFIX.length)) : undefined;
+/** Reverses either of the two functions above. */
+export function endpointOfDurable(durable: string): string | undefined {
+  const name = endpointName(/^(?:canon|eff)_(.+)$/.exec(durable)?.[1] ?? "");
+  return isEndpointName(name) ? name : undefined;
+}

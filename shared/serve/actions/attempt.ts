@@ -10,6 +10,7 @@ import { AckBody, nakBody } from "../../protocol/base/broker-subjects.ts";
 import { isBounded } from "../../protocol/base/canonical.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode } from "../../protocol/base/errors.ts";
 import { type BodyTarget, ENVELOPE_VERSION } from "../../protocol/endpoint/envelope.ts";
+import { writeToken } from "../../protocol/endpoint/forms.ts";
 import { planeSubject } from "../../protocol/endpoint/planes.ts";
 import { type Caller, callerOf } from "../../protocol/endpoint/rails.ts";
 import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../../protocol/journal/executor.ts";
@@ -30,6 +31,8 @@ export type AttemptDeps = Executor & {
   readonly checkTarget?: ((target: BodyTarget, caller: Caller) => Promise<void>) | undefined;
   readonly guard?: Guard | undefined;
   readonly isStopping: () => boolean;
+  /** Called when the provisioner refuses to let this process start work. */
+  readonly onRefused: () => void;
   /** Called when an attempt starts or stops waiting, and when it ends. */
   readonly onChange: (attempt: Attempt) => void;
 };
@@ -96,6 +99,7 @@ export class Attempt {
   }
 
   async #run(instruction: Instruction): Promise<void> {
+    if (instruction.next === "drop") this.#deps.onRefused();
     this.#follow(instruction);
     if (!this.#enter("running")) return;
     const outcome = await this.#invoke(instruction.attempt ?? this.delivery.deliveryCount);
@@ -195,6 +199,7 @@ export class Attempt {
       if (this.#phase === "running") this.#deps.onChange(this);
       return this.check();
     };
+    if (wait.checkpoint !== undefined) writeToken("token", wait.checkpoint);
     this.#waits.add(wait);
     void report();
     const value = await promise.finally(() => {

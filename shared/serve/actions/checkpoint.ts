@@ -1,5 +1,7 @@
 /** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the same checkpoint, and any answer, by name. */
 import { z } from "zod";
+import { pause } from "../../async/wait.ts";
+import { isCode } from "../../broker/errors.ts";
 import type { Checkpoint, CheckpointTerms } from "../../protocol/api/checkpoint-shapes.ts";
 import { CotalError, ErrorCode, badRequest } from "../../protocol/base/errors.ts";
 import { derivedId } from "../../protocol/records/checkpoint-rows.ts";
@@ -12,6 +14,8 @@ export type CheckpointClient = {
   readonly cancel: (token: string) => Promise<Checkpoint>;
 };
 
+const RETRY_MS = 1000;
+
 export async function awaitCheckpoint<T>(
   client: CheckpointClient,
   goal: ActionContext,
@@ -21,7 +25,16 @@ export async function awaitCheckpoint<T>(
   const { timeoutMs, prompt = name, schema } = options;
   if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1) throw badRequest("timeoutMs must be a positive integer");
   const token = derivedId([goal.from, goal.caller.uid, goal.goalId, goal.seq, name]);
-  let checkpoint = await client.create({ token, deadline: Date.now() + timeoutMs, ...termsOf(goal, prompt, options) });
+  const request = { token, deadline: Date.now() + timeoutMs, ...termsOf(goal, prompt, options) };
+  // The client retries for a limited time, but an outage of any length must not fail the goal.
+  const create = (): Promise<Checkpoint> =>
+    client.create(request).catch(async (thrown: unknown) => {
+      if (!isCode(thrown, ErrorCode.Unavailable) && !isCode(thrown, ErrorCode.DeadlineExceeded)) throw thrown;
+      await pause(RETRY_MS, goal.signal);
+      goal.signal.throwIfAborted();
+      return create();
+    });
+  let checkpoint = await create();
   try {
     goal.signal.throwIfAborted();
     if (checkpoint.state === "waiting") {

@@ -22,7 +22,7 @@ import { Attempt, type AttemptDeps } from "./attempt.ts";
 import { createLink } from "./link.ts";
 import { type Puller, startPulling } from "./pull.ts";
 
-export type ExecutorOptions = Omit<AttemptDeps, "link" | "isStopping" | "onChange"> & {
+export type ExecutorOptions = Omit<AttemptDeps, "link" | "isStopping" | "onRefused" | "onChange"> & {
   readonly contract: Contract;
   readonly handlers: HandlerTable;
   /** Maximum goals that run at once. Waiting goals do not count. Default: 256. */
@@ -67,6 +67,7 @@ export class GoalExecutor {
       ...options,
       link: createLink(options.space, options, onFault),
       isStopping: () => this.#stopping !== undefined,
+      onRefused: () => void this.#open(),
       onChange: (attempt) => this.#track(attempt),
     };
   }
@@ -120,6 +121,8 @@ export class GoalExecutor {
   #open(): Promise<boolean> {
     return (this.#opening ??= this.#deps.link.ask({ op: "open" }).then(({ next }) => {
       this.#opening = undefined;
+      // A superseded process must not keep taking deliveries from its successor.
+      if (next !== "run") void this.#puller?.stop();
       return next === "run";
     }));
   }

@@ -55,7 +55,7 @@ export function authLedger(who: Who): Expected[] {
           .filter((stream) => !looked.includes(stream))
           .flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`)),
         ...allStreams(s)
-          .filter((stream) => !read.includes(stream))
+          .filter((stream) => !read.includes(stream) && stream !== `EPF_${s}`)
           .flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`)),
         ...allStreams(s)
           .filter((stream) => !durables.includes(stream))

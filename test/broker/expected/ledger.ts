@@ -50,8 +50,9 @@ export function ledger(who: Who): Expected[] {
           ),
         ),
         ...allStreams(s)
-          .filter((stream) => !own.includes(stream))
+          .filter((stream) => !own.includes(stream) && stream !== `EPF_${s}`)
           .flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.MSG.GET.${stream}`)),
+        ...pub(`$JS.API.STREAM.INFO.EPF_${s}`),
         ...pub(...["svcop", "plane", "actor", "natkey", "uid"].map((family) => `$KV.cotal_auth_${s}.${family}.x`)),
         ...pub(
           ...["goal", "oblig", "policy", "svc", "govern", "lease", "gate", "cred"].map(

@@ -189,6 +189,13 @@ function inStore(who: Who): Expected {
       ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
       ...pub(`$KV.cotal_records_${s}.svc.*.*.spec`, `$KV.cotal_records_${s}.svc.*.*.status`),
       ...pub(`$KV.cotal_records_${s}.govern.*`),
+      ...["EPJ", "EPF"].flatMap((name) =>
+        pub(
+          `$JS.API.CONSUMER.LIST.${name}_${s}`,
+          `$JS.API.CONSUMER.INFO.${name}_${s}.*`,
+          `$JS.API.CONSUMER.RESET.${name}_${s}.*`,
+        ),
+      ),
       // The record writer: one durable, one filter.
       ...pub(
         `$JS.API.CONSUMER.CREATE.EPR_${s}.recw_${s}-svc.cotal.${s}.epr.*.*.*.svc.status`,

@@ -12,12 +12,13 @@ const GROUPS: Readonly<Record<string, string>> = {
   broker: "install show",
   channel: "purge set",
   endpoint: "assign",
+  goal: "cancel list resume show",
   groups: "set show",
   keys: "finish rotate",
   limits: "set show",
   mcp: "config",
   run: "answer cancel check fork list migrate prune resume schedule show simulate start",
-  serving: "cancel expire list policy publish result retire send status",
+  serving: "cancel expire list policy publish result retire send status submit",
   persona: "add list remove show",
   space: "add show",
   task: "cancel status",
@@ -27,7 +28,7 @@ const OTHERS =
   "despawn logs ps spawn " +
   "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
-  "pending restore scatter send status tail trace up who whoami";
+  "pending restore scatter send status submit tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
 

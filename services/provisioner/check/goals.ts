@@ -1,0 +1,27 @@
+/** Finds work that no instance is taking, and age limits that would let a submission run twice (§13.4). */
+import { numberIn } from "../../../shared/broker/api.ts";
+import { consumersOf } from "../../../shared/broker/consumers/list.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
+import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { endpointOfDurable } from "../../../shared/protocol/journal/subjects.ts";
+import type { SpaceContext } from "../context.ts";
+import { error, warning } from "./finding.ts";
+
+const DAY_NS = 86_400e9;
+
+export async function goals({ store, names }: SpaceContext): Promise<Finding[]> {
+  const maxAge = async (stream: string): Promise<number> =>
+    numberIn((await streamState(store, stream)).config, "max_age") || Infinity;
+  const findings: Finding[] = [];
+  if ((await maxAge(names.epf)) < (await maxAge(names.epj)) + DAY_NS) {
+    const message = `decisions in ${names.epf} expire too early, so a stored submission could run again`;
+    findings.push(error("goals", message, `remove its max_age, or set it at least a day above that of ${names.epj}`));
+  }
+  for await (const { name, pending, waiting, out } of consumersOf(store, names.epf)) {
+    const endpoint = endpointOfDurable(name);
+    if (endpoint === undefined || pending === 0 || waiting > 0 || out > 0) continue;
+    const message = `${pending} submissions are waiting for ${endpoint}, and no instance is taking them`;
+    findings.push(warning("goals", message, "start an instance of that endpoint"));
+  }
+  return findings;
+}

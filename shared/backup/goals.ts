@@ -1,0 +1,109 @@
+/**
+ * Backs up and restores decisions and results. Undecided submissions and progress events are not saved.
+ *
+ * Invariants
+ * 1. An enrolled actor's goals move to its new lifecycle, so it can read them and a resubmission is still a duplicate.
+ * 2. Nothing runs again. Work that was open at the backup may have finished since, so it ends as `uncertain`.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { z } from "zod";
+import {
+  type FactWriter,
+  NOT_STARTED,
+  createFact,
+  parseEntry,
+  readEffect,
+  readResult,
+  writeStatusRow,
+} from "../broker/journal/facts.ts";
+import { streamState } from "../broker/streams/ensure.ts";
+import { ErrorCode } from "../protocol/base/errors.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import { dotForm } from "../protocol/base/principals.ts";
+import { BindFact, DecisionFact, EffectFact, ResultFact, factCaller, resultFact } from "../protocol/journal/facts.ts";
+import { fingerprintOf } from "../protocol/journal/fingerprint.ts";
+import {
+  bindSubject,
+  decisionSubject,
+  effectSubject,
+  parseDecisionSubject,
+  resultSubject,
+} from "../protocol/journal/subjects.ts";
+import { type Manifest, damagedBackup } from "./format.ts";
+import { readLines } from "./lines.ts";
+import { retryWhileLeaderless, storedMessages } from "./messages.ts";
+import { inParallel } from "./parallel.ts";
+import { type Plan, successor } from "./plan.ts";
+
+export const GOALS = "goals.jsonl";
+
+/** `subject` is the decision's. */
+const GoalLine = z.object({
+  subject: z.string(),
+  decision: DecisionFact,
+  result: ResultFact.optional(),
+  effect: EffectFact.optional(),
+});
+type GoalLine = z.infer<typeof GoalLine>;
+
+const INTERRUPTED = {
+  code: ErrorCode.Unavailable,
+  message: "the space was restored from a backup in which this work had not finished",
+  next: "check whether it took effect, then submit it with a new id if needed",
+};
+
+export async function* goalLines(store: NatsConnection, space: string): AsyncGenerator<GoalLine> {
+  const { epf } = spaceNames(space);
+  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(store, epf));
+  for await (const entry of storedMessages(store, epf, Math.max(1, firstSeq), lastSeq)) {
+    const ref = parseDecisionSubject(entry.subject);
+    if (ref === undefined) continue;
+    const decision = parseEntry(DecisionFact, entry);
+    const goalId = decision.decision === "accepted" ? decision.request.goalId : undefined;
+    const end = await retryWhileLeaderless(async () =>
+      goalId === undefined
+        ? { effect: await readEffect({ store, space }, ref) }
+        : { result: await readResult({ store, space }, { ...ref, goalId }) },
+    );
+    yield { subject: entry.subject, decision, ...end };
+  }
+}
+
+export async function restoreGoals(facts: FactWriter, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
+  // Backups from earlier versions have no such file.
+  if (!manifest.files.some(({ name }) => name === GOALS)) return;
+  const writes = async function* (): AsyncGenerator<() => Promise<unknown>> {
+    for await (const line of readLines(folder, GOALS, GoalLine)) yield () => restoreGoal(facts, plan, line);
+  };
+  await inParallel(writes());
+}
+
+async function restoreGoal(
+  facts: FactWriter,
+  plan: Plan,
+  { subject, decision, result, effect }: GoalLine,
+): Promise<unknown> {
+  const { space } = facts;
+  const saved = parseDecisionSubject(subject);
+  if (saved === undefined) throw damagedBackup(`a decision has the unexpected subject ${subject.slice(0, 80)}`);
+  const ref = { ...saved, uid: successor(plan, `${dotForm(saved)}.${saved.uid}`)?.uid ?? saved.uid };
+  const caller = factCaller(ref);
+  if (decision.decision === "rejected") {
+    return createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller });
+  }
+  const { id, request, authz, sourceSeq } = decision;
+  const fingerprint = fingerprintOf({ ...ref, command: request.op.command, target: authz && { mode: authz } }, request);
+  await createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller, fingerprint });
+  const stamp = { v: 1, id, fingerprint, sourceSeq, ts: Date.now() } as const;
+  if (request.goalId === undefined) {
+    const end = effect ?? ({ ...stamp, outcome: "ran", error: INTERRUPTED } as const);
+    return createFact(facts, effectSubject(space, ref), EffectFact, { ...end, caller, fingerprint });
+  }
+  const goal = { ...ref, goalId: request.goalId };
+  const end = result ?? resultFact(goal.goalId, fingerprint, { state: "uncertain", error: INTERRUPTED }, stamp.ts);
+  return Promise.all([
+    createFact(facts, bindSubject(space, goal), BindFact, stamp),
+    createFact(facts, resultSubject(space, goal), ResultFact, { ...end, fingerprint }),
+    writeStatusRow(facts, goal, NOT_STARTED, { state: end.state }),
+  ]);
+}

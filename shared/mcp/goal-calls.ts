@@ -1,0 +1,60 @@
+/** The part of `cotal_invoke` that handles actions. A tool call must return soon, so the model can come back to a goal. */
+import { isCode } from "../broker/errors.ts";
+import { goalFailure } from "../client/goals/handle.ts";
+import { isFinal } from "../client/goals/notices.ts";
+import type { Goal } from "../client/goals/types.ts";
+import type { Session } from "../client/session/types.ts";
+import type { GoalStatus } from "../protocol/api/goal-shapes.ts";
+import { ErrorCode } from "../protocol/base/errors.ts";
+import { GoalCommand } from "../protocol/journal/subjects.ts";
+import { formatObject } from "./format.ts";
+
+/** Well below the 60 seconds after which MCP clients usually give up. */
+const WAIT_MS = 25_000;
+
+/** Returns `undefined`, without sending anything, for a command that must be called instead. */
+export async function submitIfAction(
+  session: Session,
+  ...request: Parameters<Session["submit"]>
+): Promise<Goal | undefined> {
+  try {
+    return await session.submit(...request);
+  } catch (thrown) {
+    if (isCode(thrown, ErrorCode.ClassMismatch)) return undefined;
+    throw thrown;
+  }
+}
+
+/** Cancels or resumes the goal if `command` says so, and then waits for it again. */
+export async function continueGoal(goal: Goal, command: string, value: unknown, signal: AbortSignal): Promise<string> {
+  if (command === GoalCommand.Cancel) return formatObject({ goal: goal.id, state: (await goal.cancel()).state });
+  if (command !== GoalCommand.Resume) return awaitGoal(goal, signal);
+  const { checkpoint } = await goal.status();
+  await goal.resume({ value, checkpoint });
+  return awaitGoal(goal, signal, checkpoint);
+}
+
+/** Returns when the goal finishes, reaches a checkpoint other than `answered`, or takes too long. */
+export async function awaitGoal(goal: Goal, cancelled: AbortSignal, answered?: string): Promise<string> {
+  const stop = new AbortController();
+  const timer = setTimeout(() => stop.abort(), WAIT_MS);
+  let status: GoalStatus | undefined;
+  let progress: unknown;
+  const onStatus = (latest: GoalStatus): void => {
+    status = latest;
+    if (latest.checkpoint !== undefined && latest.checkpoint !== answered) stop.abort();
+  };
+  try {
+    for await (const event of goal.events({ signal: AbortSignal.any([stop.signal, cancelled]), onStatus }))
+      progress = event.data;
+  } catch (thrown) {
+    if (!stop.signal.aborted) throw thrown;
+  } finally {
+    clearTimeout(timer);
+  }
+  if (status?.state === "succeeded") return formatObject({ result: status.data ?? null });
+  if (status !== undefined && isFinal(status)) throw goalFailure(status);
+  const resume = status?.checkpoint === undefined ? "" : ', or "resume" with the answer as args';
+  const next = `call cotal_invoke with this goal and the command "wait" or "cancel"${resume}`;
+  return formatObject({ goal: goal.id, state: status?.state ?? "accepted", progress, prompt: status?.prompt, next });
+}

@@ -1,0 +1,125 @@
+/** The action example with the CLI and the MCP tool, in a space with sign-in, and its goals after a restore. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execa } from "execa";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { type TestPlane, matching, startPlane } from "../support/cli.ts";
+import { startMcp } from "../support/mcp.ts";
+import { until } from "../support/until.ts";
+
+const ENDPOINT = "com.example.deploy";
+let plane: TestPlane;
+let example: ReturnType<typeof startExample>;
+
+function startExample() {
+  const program = join(import.meta.dirname, "..", "..", "examples", "deploy-action.ts");
+  const child = execa(process.execPath, [program, plane.server], {
+    env: { COTAL_STATE: plane.state, COTAL_SPACE: "main" },
+    reject: false,
+    all: true,
+  });
+  let output = "";
+  child.all.on("data", (bytes: Buffer) => (output += bytes.toString()));
+  return {
+    prints: (text: string) => until(`it prints ${text}`, () => output.includes(text) || output, 60_000),
+    kill: async () => void (child.kill("SIGKILL") && (await child)),
+  };
+}
+
+const AS = ["--as", "deployer"];
+const submit = (id: string) => ["submit", ENDPOINT, "deploy", "--args", `{"version":"${id}"}`, "--id", id, ...AS];
+const show = async (id: string) => (await plane.json("goal", "show", id, ...AS))[0];
+const waitsAtCheckpoint = (id: string) => until(`${id} waits`, async () => (await show(id))?.["state"] === "waiting");
+
+async function assign(): Promise<void> {
+  const [owner = ""] = String((await plane.json("whoami"))[0]?.["principal"]).split(".");
+  await plane.json("endpoint", "assign", ENDPOINT, "--owner", owner);
+}
+
+beforeAll(async () => {
+  plane = await startPlane();
+  await assign();
+  await plane.json("actor", "grant", "deployer", "--capability", `serve,${ENDPOINT}`);
+  example = startExample();
+  await example.prints("built");
+}, 120_000);
+afterAll(async () => {
+  await example.kill();
+  await plane.stop();
+});
+
+test("the example finishes its goal after SIGKILL", async () => {
+  await waitsAtCheckpoint("v12");
+  await example.kill();
+  expect((await plane.run("goal", "resume", "v12", ...AS)).out).toBe("Resumed v12.\n");
+  example = startExample();
+  await example.prints("released 1.2");
+  expect((await plane.run("goal", "show", "v12", ...AS)).out).toMatch(
+    /deploy: succeeded \(.*attempt \d\)\n"released 1.2"/,
+  );
+}, 90_000);
+
+test("submit prints progress as it happens, and only the result on standard output", async () => {
+  const following = plane.start(...submit("live"));
+  await following.waitForOutput("Waiting: Release live? (answer with cotal goal resume live)");
+  await plane.json("goal", "resume", "live", ...AS);
+  expect(await following.ended).toMatchObject({ code: 0, out: '"released live"\n', err: matching(/building live/) });
+  expect((await plane.json(...submit("live"))).map(({ kind }) => kind)).toEqual([
+    "accepted",
+    "progress",
+    "progress",
+    "goal",
+  ]);
+}, 60_000);
+
+test.for([
+  ["cancelled", "cancel"],
+  ["permission-denied", "resume", "--deny"],
+])("a goal that ends with %s makes its follower exit with 1", { timeout: 60_000 }, async ([id = "", ...command]) => {
+  expect((await plane.run(...submit(id), "--detach")).out).toBe(`${id}\n`);
+  await waitsAtCheckpoint(id);
+  expect(await plane.json("goal", "list", "--open", ...AS)).toMatchObject([{ id, state: "waiting" }]);
+  await plane.json("goal", ...command, id, ...AS);
+  expect(await plane.run("goal", "show", id, "--follow", ...AS)).toMatchObject({
+    code: 1,
+    err: matching(new RegExp(`cotal: ${id}:`)),
+  });
+});
+
+test("mistakes are explained", async () => {
+  expect((await plane.run("goal", "show", "v12")).err).toContain("this actor has no goal v12");
+  expect((await plane.run("goal", "show", "a.b")).code).toBe(2);
+  expect((await plane.run("call", ENDPOINT, "deploy", ...AS)).err).toContain("use cotal submit");
+  expect((await plane.run(...submit("v12"))).err).toContain("already used for a different request");
+}, 60_000);
+
+test("cotal_invoke returns a waiting goal, and resumes it", async () => {
+  const { rows, client } = await startMcp(plane, ...AS);
+  onTestFinished(() => client.close());
+  const [waiting] = await rows("invoke", { endpoint: ENDPOINT, command: "deploy", args: '{"version":"3"}' });
+  expect(waiting).toMatchObject({ state: "waiting", prompt: "Release 3?" });
+  expect(await rows("invoke", { endpoint: ENDPOINT, command: "resume", goal: waiting?.["goal"] })).toEqual([
+    { result: "released 3" },
+  ]);
+}, 90_000);
+
+test("after a restore, results are readable, open goals are uncertain and ids still deduplicate", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "cotal-goals-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  await plane.json(...submit("open"), "--detach");
+  await plane.json("backup", "main", folder);
+  await example.kill();
+  await plane.stop();
+  plane = await startPlane("--space", "other");
+  await plane.json("restore", folder);
+  const { json } = plane;
+  plane = { ...plane, json: (...args) => json(...args, "--space", "main") };
+  expect(await Promise.all(["v12", "open"].map(show))).toMatchObject([
+    { data: "released 1.2" },
+    { state: "uncertain" },
+  ]);
+  await assign();
+  example = startExample();
+  await example.prints("released 1.2");
+}, 180_000);

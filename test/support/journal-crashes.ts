@@ -1,0 +1,71 @@
+/** Crashes the canonicalizer and goal writer around each of their writes, and checks the stored facts after recovery. */
+import { expect } from "vitest";
+import { waitAtMost } from "../../shared/async/wait.ts";
+import { directPage } from "../../shared/broker/storage/reads.ts";
+import { readJson } from "../../shared/broker/storage/json-rows.ts";
+import type { WriteCrashPoint } from "../../shared/broker/storage/write.ts";
+import type { CotalError } from "../../shared/protocol/base/errors.ts";
+import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { bindSubject, decisionSubject, resultSubject } from "../../shared/protocol/journal/subjects.ts";
+import { obligationKey } from "../../shared/protocol/ledger/obligation-rows.ts";
+import { recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
+import { aborted, jobsEndpoint, refOf } from "./jobs-endpoint.ts";
+import { expectSettled, runJournal } from "./journal-rig.ts";
+import type { TestSpace } from "./space.ts";
+import { until } from "./until.ts";
+
+/** Starts a journal that crashes at the given write. `crashed` resolves once it has gone. */
+export type StartCrashing = (crashAt: WriteCrashPoint) => Promise<{ readonly crashed: Promise<unknown> }>;
+
+/** Obligation, binding, decision, obligation and status; then `cancelling` if asked; then result, status, obligation. */
+const WRITES = { succeeded: [1, 2, 3, 4, 5, 6, 7, 8], cancelled: [6, 7, 8, 9] };
+
+/** Stops the space's provisioner. */
+export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashing: StartCrashing): Promise<void> {
+  const { endpoint, host, caller, close } = await jobsEndpoint(space, "crashes");
+  const runs: string[] = [];
+  await host(async (args, { goalId, signal }) => {
+    runs.push(goalId);
+    return args.text === "cancelled" ? aborted(signal) : args;
+  });
+  const [erin, store] = [await caller("erin"), await space.store()];
+  const target = { mode: "owner", ...erin.me.principal, lifecycleUid: erin.me.uid } as const;
+  const { epf, bucket } = spaceNames("main");
+
+  const run = async (id: string, state: string): Promise<void> => {
+    const goal = await erin.submit(endpoint, "inspect", { text: state }, { id, target, deadlineMs: 60_000 });
+    await until("it has started", () => runs.includes(id));
+    // A caller repeats a cancellation that was not answered.
+    const cancel = () =>
+      goal.cancel({ mode: "terminate" }).then(Boolean, (error: CotalError) => error.code === "failed-precondition");
+    if (state === "cancelled") await until("it is cancelled", async () => (await waitAtMost(cancel(), 2000)) === true);
+    expect((await goal.outcome()).state, id).toBe(state);
+    const ref = refOf(erin.minted, endpoint, id);
+    const row = async (key: string) => (await readJson(store, bucket.records, key))?.value;
+    const obligation = obligationKey.of({ ...ref, target: target.lifecycleUid });
+    await expect.poll(() => row(obligation), { timeout: 40_000 }).toMatchObject({ state: "terminal" });
+    expect(await row(recordKey("goal", ref, "status"))).toMatchObject({ state });
+    for (const subjectOf of [bindSubject, decisionSubject, resultSubject]) {
+      expect((await directPage(store, epf, { filter: subjectOf("main", ref), batch: 9 })).messages).toHaveLength(1);
+    }
+    await expectSettled(store, endpoint);
+  };
+
+  try {
+    await run("first", "succeeded");
+    await space.provisioner.kill("SIGTERM");
+    for (const [state, writes] of Object.entries(WRITES)) {
+      for (const point of writes.flatMap((at) => (["before", "after"] as const).map((when) => ({ at, when })))) {
+        const { crashed } = await startCrashing(point);
+        const [stop] = await Promise.all([
+          crashed.then(() => runJournal(space)),
+          run(`${state}-${point.when}-${point.at}`, state),
+        ]);
+        await stop();
+      }
+    }
+    expect(runs).toEqual([...new Set(runs)]);
+  } finally {
+    await close();
+  }
+}
