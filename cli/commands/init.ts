@@ -32,7 +32,6 @@ const persona = (agent: PresetName, role: string, instructions: string): string 
 agent: ${agent}${agent === "scripted" ? " # fixed replies, no model; use gemini, opencode, qwen, claude or codex for real work" : ""}
 role: ${role}
 permissions: ask # answer its requests with cotal approvals
-quiet: [general] # posts there wake it only if they mention it
 ---
 ${instructions}
 `;
