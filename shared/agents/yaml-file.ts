@@ -30,8 +30,10 @@ export function parseYamlFile(text: string, file: string): YamlFile {
   const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
   const [syntax] = document.errors;
   if (syntax !== undefined) {
+    const line = text.split("\n")[lines.linePos(syntax.pos[0]).line - 1];
+    const cause = line?.includes("\u00a0") === true ? "the line contains a non-breaking space" : syntax.message;
     throw badRequest(
-      `${at(syntax.pos[0])}: invalid YAML: ${syntax.message}`,
+      `${at(syntax.pos[0])}: invalid YAML: ${cause}`,
       "indent with spaces, and quote values that contain a colon or start with * or >",
     );
   }

@@ -60,6 +60,7 @@ describe("persona files", () => {
     ["turnTimeout: 30", "3: turnTimeout: expected a duration"],
     ["command: node agent.js", "3: command: expected a list"],
     ["env: [KEY=secret]", "3: env.0: list the names"],
+    ["role:\u00a0a\nmodel: b", "3: invalid YAML: the line contains a non-breaking space"],
     ["agent: qwen", "3: invalid YAML"],
   ])("rejects %j with its line and field", (fields, expected) => {
     const { message } = refusal(() => persona(fields));
