@@ -1,23 +1,17 @@
-/**
- * Runs inside the network namespace of `gemini.test.ts`: starts a space, sends Gemini a direct message, runs Gemini
- * once, and prints the outcome as JSON. The arguments are the command that runs Cotal.
- */
+/** Runs in the sandbox: starts a space, sends Gemini a direct message, runs Gemini once, and prints the outcome. */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { homedir, networkInterfaces } from "node:os";
+import { homedir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
+import { enterSandbox } from "./sandbox.ts";
 import { startScriptedModel } from "./scripted-model.ts";
 
-const [command = "", ...prefix] = process.argv.slice(2);
-const cotal = async (...args: string[]): Promise<string> => (await execa(command, [...prefix, ...args])).stdout;
+const cotal = await enterSandbox();
 
 function writeSettings(directory: string, settings: string): void {
   mkdirSync(join(directory, ".gemini"), { recursive: true });
   writeFileSync(join(directory, ".gemini", "settings.json"), settings);
 }
-
-await execa("ip", ["link", "set", "lo", "up"]);
-if (Object.keys(networkInterfaces()).join() !== "lo") throw new Error("the network must have only loopback");
 
 const project = join(homedir(), "workspace");
 writeSettings(project, await cotal("mcp", "config", "gemini"));

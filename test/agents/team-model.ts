@@ -21,8 +21,15 @@ type ModelRequest = {
 };
 
 const TOOL_RESULT = "(tool result)";
-const SAMPLES: Record<string, unknown> = { string: "fine", number: 1, boolean: true, array: [], record: {}, null: null };
-export const TOKENS_PER_REQUEST = 15;
+const SAMPLES: Record<string, unknown> = {
+  string: "fine",
+  number: 1,
+  boolean: true,
+  array: [],
+  record: {},
+  null: null,
+};
+const TOKENS_PER_REQUEST = 15;
 
 function linesOf({ contents, messages = [] }: ModelRequest): string[] {
   const parts =
@@ -44,7 +51,13 @@ function decide(lines: readonly string[]): Step {
     const value = Object.fromEntries(Object.entries(schema).map(([field, type]) => [field, SAMPLES[type]]));
     return { tool: "cotal_answer", args: { value: JSON.stringify(value) } };
   }
-  if (body === "recall") return { say: lines.filter(isMessage).map((line) => (JSON.parse(line) as Line).text).join("; ") };
+  if (body === "recall")
+    return {
+      say: lines
+        .filter(isMessage)
+        .map((line) => (JSON.parse(line) as Line).text)
+        .join("; "),
+    };
   const [, to, question] = /^ask (\w+) (.+)/.exec(body) ?? [];
   if (to !== undefined) return { tool: "cotal_dm", args: { to, text: question } };
   const requester = /goes to (\S+):$/.exec(lines[index - 1] ?? "")?.[1];
@@ -73,12 +86,18 @@ function openAiResponse(step: Step, field: "delta" | "message"): object {
   const message =
     "say" in step
       ? { content: step.say }
-      : { tool_calls: [{ index: 0, id, type: "function", function: { name: step.tool, arguments: JSON.stringify(step.args) } }] };
+      : {
+          tool_calls: [
+            { index: 0, id, type: "function", function: { name: step.tool, arguments: JSON.stringify(step.args) } },
+          ],
+        };
   return {
     id,
     created: 1,
     model: "scripted",
-    choices: [{ index: 0, [field]: { role: "assistant", ...message }, finish_reason: "say" in step ? "stop" : "tool_calls" }],
+    choices: [
+      { index: 0, [field]: { role: "assistant", ...message }, finish_reason: "say" in step ? "stop" : "tool_calls" },
+    ],
     usage: { prompt_tokens: 10, completion_tokens: 5, total_tokens: TOKENS_PER_REQUEST },
   };
 }
@@ -104,7 +123,10 @@ export async function startTeamModel(port = 0): Promise<{ readonly url: string; 
     );
   });
   await once(server.listen(port, "127.0.0.1"), "listening");
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, close: () => server.close().closeAllConnections() };
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    close: () => server.close().closeAllConnections(),
+  };
 }
 
 /** The manager's environment that points Gemini CLI and Qwen Code at the model. */
