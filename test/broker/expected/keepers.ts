@@ -12,7 +12,7 @@ const readOf = (s: string): string[] => [
 
 export function backupReader(who: Who): Expected[] {
   const { space: s, elsewhere } = who;
-  const read = [...readOf(s), `WFJ_${s}`, `KV_cotal_workflow_${s}`, `KV_cotal_admission_${s}`];
+  const read = [...readOf(s), `WFJ_${s}`, `KV_cotal_workflow_${s}`, `KV_cotal_admission_${s}`, `EPF_${s}`];
   const others = allStreams(s).filter((stream) => !read.includes(stream));
   return [
     {
