@@ -365,6 +365,19 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations: { summary: "The public exchange's certificate for main expires within 14 days" }
 
+  - name: CotalSubmissionsStalled
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_undecided_submissions{space="main"}', values: "3x30" }
+      - { series: 'cotal_provisioner_undecided_submissions{space="lab"}', values: "3x30" }
+      - { series: 'cotal_provisioner_submissions_total{space="lab", result="accepted"}', values: "0+5x30" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalSubmissionsStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main }
+            exp_annotations: { summary: Submissions in main are not being decided }
+
   - name: CotalLoopRestarts
     interval: 15s
     input_series:

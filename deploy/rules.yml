@@ -127,6 +127,11 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "No manager of {{ $labels.space }} has room for another agent" }
+      - alert: CotalSubmissionsStalled
+        expr: max by (space) (cotal_provisioner_undecided_submissions) > 0 unless sum by (space) (rate(cotal_provisioner_submissions_total[2m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "Submissions in {{ $labels.space }} are not being decided" }
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }

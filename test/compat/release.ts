@@ -39,7 +39,9 @@ export function cliAt(root: string, state: string) {
   };
   const up = async (...args: string[]) => {
     onTestFinished(async () => void (await run("down")), 60_000);
-    await json("up", "--detach", "--port", String(await freePort()), ...args);
+    const port = String(await freePort());
+    await json("up", "--detach", "--port", port, ...args);
+    return `127.0.0.1:${port}`;
   };
   return { run, json, up };
 }

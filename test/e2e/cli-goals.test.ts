@@ -30,7 +30,11 @@ function startExample() {
 const AS = ["--as", "deployer"];
 const submit = (id: string) => ["submit", ENDPOINT, "deploy", "--args", `{"version":"${id}"}`, "--id", id, ...AS];
 const show = async (id: string) => (await plane.json("goal", "show", id, ...AS))[0];
-const waitsAtCheckpoint = (id: string) => until(`${id} waits`, async () => (await show(id))?.["state"] === "waiting");
+
+async function waitsAtCheckpoint(id: string): Promise<void> {
+  const following = plane.start("goal", "show", id, "--follow", ...AS);
+  await following.waitForOutput("Waiting: Release", 50_000).finally(() => following.process.kill());
+}
 
 async function assign(): Promise<void> {
   const [owner = ""] = String((await plane.json("whoami"))[0]?.["principal"]).split(".");
@@ -95,7 +99,8 @@ test("mistakes are explained", async () => {
 }, 60_000);
 
 test("cotal_invoke returns a waiting goal, and resumes it", async () => {
-  const { rows, client } = await startMcp(plane, ...AS);
+  await plane.json("actor", "grant", "model", "--capability", ENDPOINT);
+  const { rows, client } = await startMcp(plane, "--as", "model");
   onTestFinished(() => client.close());
   const [waiting] = await rows("invoke", { endpoint: ENDPOINT, command: "deploy", args: '{"version":"3"}' });
   expect(waiting).toMatchObject({ state: "waiting", prompt: "Release 3?" });

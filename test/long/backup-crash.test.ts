@@ -166,7 +166,7 @@ describe("A.07 restore crashes", () => {
     expect(created.size).toBe(4);
   }, 120_000);
 
-  test("W81.13 a restore is rejected while the store has connections", async () => {
+  test("W81.21 W81.13 a restore is rejected while the store has connections", async () => {
     await begin();
     const looking = await connectStoreObserver(state, broker.url);
     expect(await failure(fill())).toMatchObject({

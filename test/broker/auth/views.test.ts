@@ -473,7 +473,7 @@ describe("dm-reader", () => {
     return { id: `${owner}.${actor}`, token, options };
   }
 
-  test("W9.11 W10.19 can only read its inbox, and returns unhandled messages", async () => {
+  test("W8.09 W9.11 W10.19 can only read its inbox, and returns unhandled messages", async () => {
     const { id, options } = await mailbox("read");
     const sender = await peer();
     for (const text of ["one", "two", "three"]) await sender.dm(id, text);
