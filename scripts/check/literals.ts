@@ -9,12 +9,16 @@ const EXEMPT = /^(?:shared\/protocol|test|scripts\/check)\//;
 
 /** Excludes file names such as `cotal.json`, but not `cotal.json.x`. */
 const FILE_NAME = "(?:js|ts|json|ya?ml|toml|conf|log|pid|md|db)(?![\\w.])";
+/** Excludes built-ins of the workflow language such as `cotal.input`, but not `cotal.input.x`. */
+const WORKFLOW_BUILTIN = "(?:input|output|call|post)(?![\\w.])";
 
 const PATTERNS: readonly { readonly what: string; readonly pattern: RegExp }[] = [
   {
     what: "a wire subject",
     // The lookbehind excludes `.cotal`, `ai.cotal.x` and `./cotal.ts`.
-    pattern: new RegExp(`(?<![\\w./@-])cotal\\.(?!${FILE_NAME})(?:[a-z0-9_*>${HOLE}]|(?<=^cotal\\.)$)`),
+    pattern: new RegExp(
+      `(?<![\\w./@-])cotal\\.(?!${FILE_NAME}|${WORKFLOW_BUILTIN})(?:[a-z0-9_*>${HOLE}]|(?<=^cotal\\.)$)`,
+    ),
   },
   { what: "a broker subject", pattern: /\$(?:JS|KV|SYS|O)\./ },
   { what: "an inbox", pattern: /_INBOX/ },

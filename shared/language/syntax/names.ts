@@ -130,7 +130,7 @@ export class NameChecker {
         return this.#report(
           "L2001",
           node.property,
-          `\`cotal.${member}\` is not defined`,
+          `\`cotal\` has no member \`${member}\``,
           `use one of: ${COTAL_MEMBERS.join(", ")}`,
         );
       }
