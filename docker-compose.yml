@@ -179,7 +179,7 @@ services:
 
   serving:
     <<: *daemon
-    command: [node, --max-semi-space-size=4, services/serving/main.ts]
+    command: [node, --max-semi-space-size=8, services/serving/main.ts]
     environment:
       <<: *space
       COTAL_SERVING_KEYS: /keys/{space}

@@ -31,7 +31,7 @@ import { type CallContext, type HandlerTable, handlersOf } from "../../shared/se
 import { type ActiveActor, type ReadActor, mayUse } from "./actors.ts";
 import type { ServingStore } from "./store.ts";
 
-/** Each owner has one batch open at a time, and a stream allows 50. */
+/** Each owner may have a batch open, and a stream allows 50. */
 const MAX_SERVICES = 32;
 const DEFAULT_MAX_WAIT_MS = 600_000;
 const POLL = { baseMs: 5, capMs: 250 };
@@ -200,7 +200,7 @@ async function apply(
   for (let polls = 0; !signal.aborted; polls += 1) {
     await pause(backoffDelay(POLL, polls), signal);
     if (((await store.read(service, servingKey.active))?.value.cursor ?? 0) < input) continue;
-    const rejection = await store.read(service, servingKey.rejection(principal, input));
+    const rejection = await store.readOutcome(service, servingKey.rejection(principal, input));
     if (rejection !== undefined) throw refuse(rejection.value.reason);
     return;
   }

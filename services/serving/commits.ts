@@ -13,10 +13,11 @@ import type { ServingStore } from "./store.ts";
 /** The key of each operation that the commit's inputs named, with its record in hex if that changed. */
 const Announcement = z.object({
   service: z.number(),
-  operations: z.array(z.object({ key: z.string(), record: z.string().optional(), revision: z.number() })),
+  revision: z.number(),
+  operations: z.array(z.object({ key: z.string(), record: z.string().optional() })),
 });
 type Announcement = z.infer<typeof Announcement>;
-type Entry = Announcement["operations"][number];
+type Entry = { readonly record: string | undefined; readonly revision: number };
 
 export type OperationWatch = {
   /**
@@ -39,9 +40,9 @@ export function watchCommits({ nc, subjects }: ServingStore): WatchOperation {
   nc.subscribe(subjects.commits, {
     callback: (error, message) => {
       if (error !== null || listeners.size === 0) return;
-      const { service, operations = [] } = Announcement.safeParse(parseJson(message.data)).data ?? {};
-      for (const entry of operations) {
-        for (const listener of listeners.get(`${service} ${entry.key}`) ?? []) listener(entry);
+      const { service, revision = 0, operations = [] } = Announcement.safeParse(parseJson(message.data)).data ?? {};
+      for (const { key, record } of operations) {
+        for (const listener of listeners.get(`${service} ${key}`) ?? []) listener({ record, revision });
       }
     },
   });

@@ -14,7 +14,7 @@ import type { Writer } from "../../shared/broker/storage/write.ts";
 import { subjectCounts } from "../../shared/broker/streams/subject-counts.ts";
 import { spaceNames } from "../../shared/protocol/base/names.ts";
 import { decode, encode } from "../../shared/protocol/serving/codec.ts";
-import { type Key, servingKey } from "../../shared/protocol/serving/keys.ts";
+import { type Key, recordIn, servingKey } from "../../shared/protocol/serving/keys.ts";
 import { type Binding, Command, type Configuration } from "../../shared/protocol/serving/records.ts";
 import { refuse } from "../../shared/protocol/serving/refusals.ts";
 import { type NameKind, servingSubjects } from "../../shared/protocol/serving/subjects.ts";
@@ -46,6 +46,16 @@ export class ServingStore {
     } catch {
       throw Object.assign(refuse("invalid_evidence"), { cause: `message ${entry?.seq} of ${this.stream}` });
     }
+  }
+
+  /** Reads an operation or rejection, which may still be inside the owner's latest commit. */
+  async readOutcome<T>(service: number, key: Key<T>): Promise<Stored<T> | undefined> {
+    const copied = await this.read(service, key);
+    const active = copied === undefined ? await this.read(service, servingKey.active) : undefined;
+    if (active === undefined) return copied;
+    const value = recordIn(active.value, key);
+    // It may have moved to its key between the two reads.
+    return value === undefined ? this.read(service, key) : { value, revision: active.revision };
   }
 
   configuration(service: number): Promise<Configuration | undefined> {

@@ -129,8 +129,8 @@ function boundValues<L extends LabelName>(names: readonly L[], max: number): (la
     const out = {} as Record<L, string>;
     for (const [name, values] of seen) {
       const value = labels[name];
-      const fits = value.length <= MAX_LABEL_LENGTH && redactText(value) === value;
-      if (fits && !values.has(value) && values.size < max) values.add(value);
+      const hasRoom = !values.has(value) && values.size < max;
+      if (hasRoom && value.length <= MAX_LABEL_LENGTH && redactText(value) === value) values.add(value);
       out[name] = values.has(value) ? value : OTHER;
     }
     return out;

@@ -59,7 +59,7 @@ const TABLE = {
     title: "serving gateway",
     purpose: "durable commands over HTTP",
     modes: ["user", "static"],
-    semiSpaceMib: 4,
+    semiSpaceMib: 8,
     containers: ["serving"],
     issuedProfiles: ["serving", "serving-caller"],
   },

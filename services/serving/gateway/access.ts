@@ -20,6 +20,7 @@ const MAX_CACHED = 1024;
 
 type Claim = Pick<Send, "ingress" | "service" | "principal" | "epoch">;
 type Authority = { readonly policy: Policy; readonly actor: ActiveActor | undefined };
+type SharedRead = { isSent: boolean; readonly result: Promise<Authority | undefined> };
 
 /** An authenticated caller, and its permissions when they were last read. */
 export type Caller = {
@@ -36,8 +37,7 @@ export class Access {
   readonly #keys = new LRUCache<string, KeyObject>({ max: MAX_CACHED, memoMethod: importKey });
   /** Principals that have had a policy, whose name can therefore be looked up without waiting for it. */
   readonly #known = new LRUCache<number, true>({ max: MAX_CACHED });
-  /** Reads that are scheduled but not yet sent. */
-  readonly #scheduled = new Map<string, Promise<Authority | undefined>>();
+  readonly #latest = new LRUCache<string, SharedRead>({ max: MAX_CACHED });
 
   constructor(store: ServingStore, readActor: ReadActor) {
     this.#store = store;
@@ -80,14 +80,18 @@ export class Access {
 
   #current(service: number, principal: number): Promise<Authority | undefined> {
     const id = `${service} ${principal}`;
-    const scheduled =
-      this.#scheduled.get(id) ??
-      nextTurn().then(() => {
-        this.#scheduled.delete(id);
-        return this.#read(service, principal);
-      });
-    this.#scheduled.set(id, scheduled);
-    return scheduled;
+    const latest = this.#latest.get(id);
+    if (latest?.isSent === false) return latest.result;
+    // Wait for the read in progress, so that the checks which arrive meanwhile share the next one.
+    const read = async (): Promise<Authority | undefined> => {
+      await latest?.result.catch(() => undefined);
+      await nextTurn();
+      next.isSent = true;
+      return this.#read(service, principal);
+    };
+    const next: SharedRead = { isSent: false, result: read() };
+    this.#latest.set(id, next);
+    return next.result;
   }
 
   async #read(service: number, principal: number): Promise<Authority | undefined> {

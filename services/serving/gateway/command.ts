@@ -85,7 +85,10 @@ async function authorize(
 ): Promise<{ readonly freesSlot: boolean }> {
   const command = callerCommand(send);
   if (command.kind === "cancel") {
-    const operation = await store.read(caller.service, servingKey.operation(caller.principal, command.operation));
+    const operation = await store.readOutcome(
+      caller.service,
+      servingKey.operation(caller.principal, command.operation),
+    );
     await access.require(caller, "command", operation?.value.target);
     return { freesSlot: operation?.value.phase === "pending" };
   }

@@ -81,7 +81,7 @@ function checkProof({ definition, role, readDigest, expires }: Proof, read: Buff
 }
 
 async function readStatus({ store, access }: Realm, caller: Caller, id: number): Promise<OperationStatus> {
-  const operation = await store.read(caller.service, servingKey.operation(caller.principal, id));
+  const operation = await store.readOutcome(caller.service, servingKey.operation(caller.principal, id));
   await access.require(await access.refresh(caller), "read", operation?.value.target);
   if (operation === undefined) throw refuse("unknown_operation");
   return statusOf(caller.configuration, caller.principal, operation);
@@ -110,7 +110,7 @@ async function follow(realm: Realm, caller: Caller, id: number, emit: Emit, isOp
 }
 
 async function readDisposition({ store, access }: Realm, caller: Caller, input: number): Promise<Disposition> {
-  const rejection = await store.read(caller.service, servingKey.rejection(caller.principal, input));
+  const rejection = await store.readOutcome(caller.service, servingKey.rejection(caller.principal, input));
   await access.require(await access.refresh(caller), "read");
   if (rejection === undefined) throw refuse("unknown_input");
   return dispositionOf(caller.configuration, rejection);

@@ -1,7 +1,7 @@
 /** Finds out what became of a signed request, and reports it to a caller who may still read it. */
 import { leaderLast } from "../../../shared/broker/storage/reads.ts";
 import type { Receipt } from "../../../shared/protocol/serving/http-shapes.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
 import type { CommandOf, Operation, Rejection, Send } from "../../../shared/protocol/serving/records.ts";
 import { refuse } from "../../../shared/protocol/serving/refusals.ts";
 import { type Stored, dispositionOf, receiptOf, statusOf } from "../../../shared/protocol/serving/views.ts";
@@ -42,9 +42,13 @@ export async function readProgress(
   // Read the cursor first: a missing rejection proves nothing until the input has been handled.
   const active = await store.read(service, servingKey.active);
   if (active === undefined || active.value.cursor < input) return {};
+  const read = async <T>(key: Key<T>): Promise<Stored<T> | undefined> => {
+    const value = recordIn(active.value, key);
+    return value === undefined ? store.read(service, key) : { value, revision: active.revision };
+  };
   const [rejection, operation] = await Promise.all([
-    store.read(service, servingKey.rejection(principal, input)),
-    store.read(service, servingKey.operation(principal, id)),
+    read(servingKey.rejection(principal, input)),
+    read(servingKey.operation(principal, id)),
   ]);
   return { rejection, operation };
 }

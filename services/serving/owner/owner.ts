@@ -1,4 +1,5 @@
-/** The owner of one service: handles its inputs in order, committing those that arrive together in one batch. */
+/** The owner of one service: handles its inputs in order, with one commit for those that arrive together. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
 import type { Input } from "../../../shared/protocol/serving/inputs.ts";
 import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/protocol/serving/records.ts";
@@ -83,6 +84,8 @@ function openQueue(store: ServingStore, service: number, cursor: number, signal:
   return {
     take: async () => {
       if (waiting.length === 0 && failure === undefined) await new Promise<void>((resolve) => (resume = resolve));
+      // Let inputs that have already reached the socket join this commit.
+      await nextTurn();
       if (failure !== undefined) throw failure;
       const inputs = waiting.splice(0, MAX_COMMIT_INPUTS);
       return { inputs, isCaughtUp: waiting.length + undelivered === 0 };

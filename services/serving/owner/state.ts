@@ -1,20 +1,26 @@
 /**
  * An owner's view of its service, and the commit that changes it.
  *
+ * An atomic batch costs the broker many times more than one message, so most commits are one message: the `Active`
+ * record, with the changed operations and rejections inside it. Those that are final are then copied to their own keys.
+ *
  * Invariants
- * 1. A commit is one atomic batch. It ends with the `Active` record, written by compare-and-set, so an owner that
- *    missed another's commit cannot write. For the same reason, its cache is correct whenever a commit succeeds.
- * 2. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
+ * 1. `Active` is written by compare-and-set, so an owner that missed another's commit cannot commit. For the same
+ *    reason, its cache is correct whenever a commit succeeds.
+ * 2. A record leaves `Active` only after it is stored under its key. Copies are creates, so a late one is harmless.
+ * 3. Administrative commands replace records, which a create cannot do. Their commits are atomic batches.
+ * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
  */
 import { LRUCache } from "lru-cache";
 import { publishBatch } from "../../../shared/broker/storage/batch.ts";
 import { encode } from "../../../shared/protocol/serving/codec.ts";
-import { type Input, keysToRead, operationKeyOf } from "../../../shared/protocol/serving/inputs.ts";
-import { type Key, servingKey } from "../../../shared/protocol/serving/keys.ts";
+import { type Input, isAdministrative, keysToRead, operationKeyOf } from "../../../shared/protocol/serving/inputs.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
 import { type Proposal, forceTimeout, handleInput } from "../../../shared/protocol/serving/machine.ts";
 import {
   Active,
   type Configuration,
+  type Invocation,
   NO_ACTIVITY,
   type RejectionReason,
 } from "../../../shared/protocol/serving/records.ts";
@@ -24,13 +30,16 @@ import type { ServingStore } from "../store.ts";
 
 const MAX_CACHED = 256;
 
-type Writes = ReadonlyMap<string, { readonly key: Key<unknown>; readonly data: Buffer }>;
+type Entry = Active["pending"][number];
+
+const keyOfSlot = ({ principal, operation }: Invocation): Key<unknown> => servingKey.operation(principal, operation);
 
 export class ServiceState {
   readonly #store: ServingStore;
   readonly #configuration: Configuration;
   readonly #cache = new LRUCache<string, Promise<unknown>>({ max: MAX_CACHED });
   #active: Stored<Active>;
+  #copying: Promise<unknown>;
 
   static async load(store: ServingStore, configuration: Configuration): Promise<ServiceState> {
     const active = await store.read(configuration.service, servingKey.active);
@@ -41,6 +50,7 @@ export class ServiceState {
     this.#store = store;
     this.#configuration = configuration;
     this.#active = active;
+    this.#copying = this.#copyFinal();
   }
 
   get active(): Active {
@@ -53,25 +63,26 @@ export class ServiceState {
    */
   async commit(inputs: readonly Input[], overdueAt: number): Promise<(RejectionReason | undefined)[]> {
     const overdue = this.active.slots.filter(({ deadline }) => deadline < overdueAt);
-    const overdueKeys = overdue.map(({ principal, operation }) => servingKey.operation(principal, operation));
-    const { proposal, writes } = await this.#propose([...inputs.flatMap(keysToRead), ...overdueKeys]);
+    const { proposal, writes } = await this.#propose([...inputs.flatMap(keysToRead), ...overdue.map(keyOfSlot)]);
     const rejections = inputs.map((input) => handleInput(proposal, input));
     for (const slot of overdue) if (proposal.slots.includes(slot)) forceTimeout(proposal, slot);
-    await this.#write(writes, {
-      cursor: inputs.at(-1)?.position ?? this.active.cursor,
-      inputs: this.active.inputs + inputs.length,
-      slots: proposal.slots,
-      cancelled: proposal.cancelled,
-    });
-    for (const { key } of writes.values()) this.#cache.set(key.hex, Promise.resolve(proposal.get(key)));
-    this.#announce(writes, [...inputs.flatMap((input) => operationKeyOf(input) ?? []), ...overdueKeys]);
+
+    await this.#copying;
+    const next = nextActive(this.active, inputs, proposal, writes);
+    this.#active = await (inputs.some(isAdministrative) ? this.#writeBatch(next) : this.#writeMessage(next));
+
+    const affected = [...inputs.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
+    const operations = affected.map(({ hex }) => ({ key: hex, record: writes.get(hex) }));
+    announceCommit(this.#store, { service: this.#configuration.service, revision: this.#active.revision, operations });
+    this.#copying = this.#copyFinal();
     return rejections;
   }
 
-  async #propose(keys: readonly Key<unknown>[]): Promise<{ readonly proposal: Proposal; readonly writes: Writes }> {
+  /** `writes` collects the changed records as hex, by key. */
+  async #propose(keys: readonly Key<unknown>[]) {
     const loaded = await Promise.all(keys.map((key) => this.#read(key)));
     const values = new Map(keys.map(({ hex }, index) => [hex, loaded[index]]));
-    const writes = new Map<string, { key: Key<unknown>; data: Buffer }>();
+    const writes = new Map<string, string>();
     const proposal: Proposal = {
       configuration: this.#configuration,
       now: Date.now(),
@@ -81,46 +92,81 @@ export class ServiceState {
         if (!values.has(hex)) throw new TypeError(`the record ${hex} was not loaded`);
         return values.get(hex) as T | undefined;
       },
-      put: (key, value) => {
-        values.set(key.hex, value);
-        writes.set(key.hex, { key, data: encode(key.codec, value) });
+      put: ({ hex, codec }, value) => {
+        values.set(hex, value);
+        writes.set(hex, encode(codec, value).toString("hex"));
+        this.#cache.set(hex, Promise.resolve(value));
       },
     };
     return { proposal, writes };
   }
 
   #read(key: Key<unknown>): Promise<unknown> {
-    const cached = this.#cache.get(key.hex);
-    if (cached !== undefined) return cached;
-    const value = this.#store.read(this.#configuration.service, key).then((stored) => stored?.value);
+    const value = this.#cache.get(key.hex) ?? this.#load(key);
     this.#cache.set(key.hex, value);
     return value;
   }
 
-  async #write(writes: Writes, active: Active): Promise<void> {
-    const { nc, stream, subjects, writer } = this.#store;
-    const { service } = this.#configuration;
+  async #load(key: Key<unknown>): Promise<unknown> {
+    return recordIn(this.active, key) ?? (await this.#store.read(this.#configuration.service, key))?.value;
+  }
+
+  async #writeMessage(value: Active): Promise<Stored<Active>> {
+    const { stream, writer } = this.#store;
+    const [subject, data, { revision }] = [this.#subject(servingKey.active.hex), encode(Active, value), this.#active];
+    return {
+      value,
+      revision: await (revision === 0
+        ? writer.create(stream, subject, data)
+        : writer.cas(stream, subject, data, revision)),
+    };
+  }
+
+  async #writeBatch(active: Active): Promise<Stored<Active>> {
+    const { nc, stream, writer } = this.#store;
+    const value = { ...active, final: [] };
     const messages = [
-      ...[...writes.values()].map(({ key, data }) => ({ subject: subjects.record(service, key), data })),
+      ...active.final.map(({ key, record }) => ({ subject: this.#subject(key), data: Buffer.from(record, "hex") })),
       {
-        subject: subjects.record(service, servingKey.active),
-        data: encode(Active, active),
+        subject: this.#subject(servingKey.active.hex),
+        data: encode(Active, value),
         expectedSeq: this.#active.revision,
       },
     ];
-    const { lastSeq } = await writer.effect(() => publishBatch(nc, stream, messages));
-    this.#active = { value: active, revision: lastSeq };
+    return { value, revision: (await writer.effect(() => publishBatch(nc, stream, messages))).lastSeq };
   }
 
-  #announce(writes: Writes, keys: readonly Key<unknown>[]): void {
-    // A batch's messages have consecutive positions.
-    const order = [...writes.keys()];
-    const first = this.#active.revision - order.length;
-    const operations = keys.map(({ hex }) => ({
-      key: hex,
-      record: writes.get(hex)?.data.toString("hex"),
-      revision: first + order.indexOf(hex),
-    }));
-    announceCommit(this.#store, { service: this.#configuration.service, operations });
+  #copyFinal(): Promise<unknown> {
+    const copying = Promise.all(
+      this.active.final.map(({ key, record }) =>
+        this.#store.createOnce(this.#subject(key), Buffer.from(record, "hex")),
+      ),
+    );
+    // The next commit reports a failure.
+    copying.catch(() => undefined);
+    return copying;
   }
+
+  #subject(hex: string): string {
+    return this.#store.subjects.record(this.#configuration.service, { hex });
+  }
+}
+
+function nextActive(
+  previous: Active,
+  inputs: readonly Input[],
+  { slots, cancelled }: Proposal,
+  writes: ReadonlyMap<string, string>,
+): Active {
+  const slotKeys = new Set(slots.map((slot) => keyOfSlot(slot).hex));
+  const isPending = ({ key }: Entry): boolean => slotKeys.has(key);
+  const written = Array.from(writes, ([key, record]) => ({ key, record }));
+  return {
+    cursor: inputs.at(-1)?.position ?? previous.cursor,
+    inputs: previous.inputs + inputs.length,
+    slots,
+    cancelled,
+    pending: [...previous.pending, ...written].filter(isPending),
+    final: written.filter((entry) => !isPending(entry)),
+  };
 }

@@ -172,7 +172,7 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
     }),
     // One append-only journal per workflow run. It must never have gaps.
     stream(names.wfj, [patterns.wfjAll], { discard: "new", deny_delete: true }),
-    // Inputs and records of Serving services, append-only. Each service's owner commits in atomic batches.
+    // Inputs and records of Serving services, append-only. Some commits are atomic batches.
     stream(names.srv, [patterns.srvAll], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }),
     ...bucketSpecs(space, options),
   ];

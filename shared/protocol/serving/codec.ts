@@ -25,11 +25,15 @@ type Variant<V extends Variants> = { [Kind in keyof V]: { readonly kind: Kind } 
 export const HEX = /^(?:[0-9a-f]{2})*$/;
 const MAGIC = "SV1";
 
+/** Reused, because a record is usually far smaller than its maximum. */
+let scratch = Buffer.alloc(0);
+
 /** Throws `invalid_value` if a field does not fit its type. */
 export function encode<T>(codec: Codec<T>, value: NoInfer<T>): Buffer {
-  const cursor = { buffer: Buffer.allocUnsafe(codec.maxBytes), offset: 0 };
+  if (scratch.length < codec.maxBytes) scratch = Buffer.alloc(codec.maxBytes);
+  const cursor = { buffer: scratch, offset: 0 };
   codec.write(cursor, value);
-  return cursor.buffer.subarray(0, cursor.offset);
+  return Buffer.from(scratch.subarray(0, cursor.offset));
 }
 
 /** Throws a `Refusal` unless `bytes` is exactly one valid value. */

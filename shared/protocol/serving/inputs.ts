@@ -28,6 +28,9 @@ export function parseInput(position: number, origin: Origin, frame: Uint8Array):
   }
 }
 
+export const isAdministrative = ({ command }: Input): boolean =>
+  command !== undefined && ["publish", "retire", "policy", "expire"].includes(command.kind);
+
 /** The operation that an input is about, if any. */
 export function operationKeyOf({ command, origin }: Input): Key<Operation> | undefined {
   if (command === undefined || !("operation" in command)) return undefined;

@@ -1,5 +1,5 @@
 /** The keys of SV1 records. */
-import type { Codec } from "./codec.ts";
+import { type Codec, decode } from "./codec.ts";
 import { Active, Binding, Configuration, Operation, Policy, Rejection } from "./records.ts";
 
 /** A key as hex, because a subject cannot contain raw bytes, and the layout of its value. */
@@ -22,3 +22,9 @@ export const servingKey = {
   active: key("a", Active),
   rejection: (principal: number, input: number) => key("e", Rejection, principal, input),
 } as const;
+
+/** Finds an operation or rejection inside a commit. */
+export function recordIn<T>({ pending, final }: Active, { hex, codec }: Key<T>): T | undefined {
+  const entry = [...pending, ...final].find((candidate) => candidate.key === hex);
+  return entry && decode(codec, Buffer.from(entry.record, "hex"));
+}

@@ -110,7 +110,10 @@ export type SignedSend = c.ValueOf<typeof SignedSend>;
 export const Invocation = c.record("i", c.struct({ service: u64, target: u64, ...waitFields, ...submitFields }));
 export type Invocation = c.ValueOf<typeof Invocation>;
 
-/** Part of every commit: the owner's progress through its inputs, and the calls that it must make. */
+/** An operation or rejection, with its key. */
+const Entry = c.struct({ key: c.fixed(21), record: c.inline(194) });
+
+/** An owner's latest commit: its progress through the inputs, the calls that it must make, and the newest records. */
 export const Active = c.record(
   "a",
   c.struct({
@@ -120,10 +123,14 @@ export const Active = c.record(
     slots: c.list(Invocation, MAX_ACTIVE),
     /** The calls that this commit cancelled. */
     cancelled: c.list(Invocation, MAX_COMMIT_INPUTS),
+    /** The operations that hold the slots. They are stored only here. */
+    pending: c.list(Entry, MAX_ACTIVE),
+    /** This commit's outcomes and rejections, which may not be under their own keys yet. */
+    final: c.list(Entry, MAX_COMMIT_INPUTS + MAX_ACTIVE),
   }),
 );
 export type Active = c.ValueOf<typeof Active>;
-export const NO_ACTIVITY: Active = { cursor: 0, inputs: 0, slots: [], cancelled: [] };
+export const NO_ACTIVITY: Active = { cursor: 0, inputs: 0, slots: [], cancelled: [], pending: [], final: [] };
 
 export const PHASES = ["pending", "completed", "cancelled", "timed_out", "failed"] as const;
 export type Phase = (typeof PHASES)[number];

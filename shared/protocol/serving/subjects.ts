@@ -11,7 +11,7 @@ export function servingSubjects(space: string) {
   const prefix = spaceSubjects(space).srvAll.slice(0, -".>".length);
   return {
     name: (kind: NameKind, name: string) => `${prefix}.name.${kind}.${name}`,
-    record: (service: number, { hex }: Key<unknown>) => `${prefix}.rec.${service}.${hex}`,
+    record: (service: number, { hex }: Pick<Key<unknown>, "hex">) => `${prefix}.rec.${service}.${hex}`,
     input: (service: number, { principal, sequence }: Origin) =>
       `${prefix}.in.${service}.${principal}.${sequence ?? "internal"}`,
     inputs: (service: number) => `${prefix}.in.${service}.>`,
