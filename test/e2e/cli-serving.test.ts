@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Host } from "../../shared/endpoint/index.ts";
 import { type TestPlane, planeOn, startPlane, withDaemons } from "../support/cli.ts";
 import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/plane.ts";
+import { atAnyRevision } from "../support/serving/rig.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
 const handled: string[] = [];
@@ -82,11 +83,13 @@ test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results
     expect(await ci(...args)).toMatchObject(refused("revoked"));
 });
 
-test("a killed gateway comes back on the same port, and takes over as owner", async () => {
+test("commands complete at the same address after the broker or the gateway is killed", async () => {
   const ci = await enrol("patient");
-  process.kill(plane.pid("serving"), "SIGKILL");
-  expect(await ci("send", "1", "a", "--wait", "80s")).toMatchObject({ code: 0, out: "done a\n" });
-});
+  for (const [id, child] of (["broker", "serving"] as const).entries()) {
+    process.kill(plane.pid(child), "SIGKILL");
+    expect(await ci("send", String(id), "a", "--wait", "80s")).toMatchObject({ code: 0, out: "done a\n" });
+  }
+}, 180_000);
 
 test("a restore keeps outcomes and pending operations, and needs callers' keys registered again", async () => {
   const ci = await enrol("saved");
@@ -108,6 +111,6 @@ test("a restore keeps outcomes and pending operations, and needs callers' keys r
 
   await enrol("saved");
   host = await publishJobs(plane, () => "after the restore");
-  expect(await ci("send", "1", "a", "--json")).toMatchObject({ code: 0, out: before.out });
+  expect((await ci("send", "1", "a", "--json")).items()).toEqual(atAnyRevision(before.items()));
   expect(await ci("send", "2", "stuck")).toMatchObject({ out: "after the restore\n" });
 }, 180_000);

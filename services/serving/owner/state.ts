@@ -29,6 +29,7 @@ import { announceCommit } from "../commits.ts";
 import type { ServingStore } from "../store.ts";
 
 const MAX_CACHED = 256;
+const ABSENT = Promise.resolve(undefined);
 
 type Entry = Active["pending"][number];
 
@@ -62,6 +63,10 @@ export class ServiceState {
    * input's rejection, if any. Calls must not overlap.
    */
   async commit(inputs: readonly Input[], overdueAt: number): Promise<(RejectionReason | undefined)[]> {
+    for (const { command, origin } of inputs) {
+      if (command?.kind !== "submit" || command.operation <= this.active.highestOperation) continue;
+      this.#cache.set(servingKey.operation(origin.principal, command.operation).hex, ABSENT);
+    }
     const overdue = this.active.slots.filter(({ deadline }) => deadline < overdueAt);
     const { proposal, writes } = await this.#propose([...inputs.flatMap(keysToRead), ...overdue.map(keyOfSlot)]);
     const rejections = inputs.map((input) => handleInput(proposal, input));
@@ -161,9 +166,11 @@ function nextActive(
   const slotKeys = new Set(slots.map((slot) => keyOfSlot(slot).hex));
   const isPending = ({ key }: Entry): boolean => slotKeys.has(key);
   const written = Array.from(writes, ([key, record]) => ({ key, record }));
+  const submitted = inputs.map(({ command }) => (command?.kind === "submit" ? command.operation : 0));
   return {
     cursor: inputs.at(-1)?.position ?? previous.cursor,
     inputs: previous.inputs + inputs.length,
+    highestOperation: Math.max(previous.highestOperation, ...submitted),
     slots,
     cancelled,
     pending: [...previous.pending, ...written].filter(isPending),

@@ -120,6 +120,8 @@ export const Active = c.record(
     /** The last input handled, and the number of inputs handled. */
     cursor: u64,
     inputs: u64,
+    /** No operation has a higher ID. IDs usually increase, so this saves most checks for a duplicate. */
+    highestOperation: u64,
     slots: c.list(Invocation, MAX_ACTIVE),
     /** The calls that this commit cancelled. */
     cancelled: c.list(Invocation, MAX_COMMIT_INPUTS),
@@ -130,7 +132,15 @@ export const Active = c.record(
   }),
 );
 export type Active = c.ValueOf<typeof Active>;
-export const NO_ACTIVITY: Active = { cursor: 0, inputs: 0, slots: [], cancelled: [], pending: [], final: [] };
+export const NO_ACTIVITY: Active = {
+  cursor: 0,
+  inputs: 0,
+  highestOperation: 0,
+  slots: [],
+  cancelled: [],
+  pending: [],
+  final: [],
+};
 
 export const PHASES = ["pending", "completed", "cancelled", "timed_out", "failed"] as const;
 export type Phase = (typeof PHASES)[number];

@@ -14,7 +14,15 @@ import { Proof, type Query } from "../../../shared/protocol/serving/records.ts";
 import { type Reason, refuse } from "../../../shared/protocol/serving/refusals.ts";
 import { commandRequest, signRead, signSend } from "../../../shared/serving/signing.ts";
 import { newAuthority } from "../../support/certificates.ts";
-import { type Answer, type Rig, type TestService, createService, post, startRig } from "../../support/serving/rig.ts";
+import {
+  type Answer,
+  type Rig,
+  type TestService,
+  atAnyRevision,
+  createService,
+  post,
+  startRig,
+} from "../../support/serving/rig.ts";
 import { until } from "../../support/until.ts";
 
 let rig: Rig;
@@ -164,7 +172,7 @@ test("S.11 each field of a read's proof is checked", async () => {
 test("S.06 S.12 S.13 a caller needs both policy and capability, and sees only its own records", async () => {
   const signed = service.caller.sign(4, "a");
   const receipt = await service.caller.settle(signed);
-  expect(await read(service.caller, { kind: "observe", signed })).toEqual(receipt);
+  expect(await read(service.caller, { kind: "observe", signed })).toEqual(atAnyRevision(receipt));
   const altered = service.caller.sign(4, "b", {}, signed.send.sequence);
   await expectRefusal(read(service.caller, { kind: "observe", signed: altered }), 404, "unknown_input");
 
@@ -192,10 +200,10 @@ test("S.12 a caller that is revoked during a read gets nothing, and its event st
   expect((await events.next()).value).toMatchObject({ phase: "pending" });
 
   const { store, url: at } = await rig.parts.startGateway();
-  const readRecord = store.read.bind(store);
-  store.read = async (...args) => {
+  const readRecord = store.readOutcome.bind(store);
+  store.readOutcome = async (...args) => {
     const found = await readRecord(...args);
-    if (Object.hasOwn(found?.value ?? {}, "result")) await rig.space.call("deprovision", caller.who);
+    await rig.space.call("deprovision", caller.who);
     return found;
   };
   await expectRefusal(read(caller, { kind: "result", operation: 1 }, at), 401, "revoked");

@@ -42,6 +42,7 @@ async function expectOneOutcome({ caller, slots }: TestService, id: number, phas
   // Once a later command has completed, the owner has also handled any repeated input.
   expect(await caller.settle(caller.sign(id + 1000, "later"))).toMatchObject({ stage: "completed" });
   expect(await caller.history(id)).toEqual(["pending", phase]);
+  expect(await caller.client.status(id)).toMatchObject({ phase });
   expect(await slots()).toEqual([]);
 }
 
@@ -59,6 +60,8 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
 
   /** Stores `inputs` while there is no owner, lets an owner crash on them, and starts its successor. */
   const crashOwner = async (point: WriteCrashPoint, inputs: () => Promise<unknown>): Promise<void> => {
+    // This commit leaves nothing to copy, so the next owner's first write is for `inputs`.
+    await service.admin("policy", { caller: service.caller.who });
     await service.stopOwner();
     await inputs();
     await (
@@ -76,20 +79,20 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
     return (await caller.history(id)).length === 0 ? admitHeld(timeoutMs * 2) : id;
   };
 
-  test.each(points(3))("owner, $when write $at of admission, reply and completion", async (point) => {
+  test.each(points(4))("owner, $when write $at of admission, reply, completion and copy", async (point) => {
     const [{ caller, application }, id] = [service, (lastId += 1)];
     await crashOwner(point, () => caller.offer(caller.sign(id, "a")));
     await expectOneOutcome(service, id, "completed");
     expect(application.invocations.filter(({ operation }) => operation === id)).toHaveLength(1);
   });
 
-  test.each(points(2))("owner, $when write $at of a timeout", async (point) => {
+  test.each(points(3))("owner, $when write $at of a timeout", async (point) => {
     const id = await admitHeld(200);
     await crashOwner(point, async () => undefined);
     await expectOneOutcome(service, id, "timed_out");
   });
 
-  test.each(points(1))("owner, $when committing a cancellation", async (point) => {
+  test.each(points(2))("owner, $when write $at of a cancellation", async (point) => {
     const id = await admitHeld(500_000);
     await crashOwner(point, () => service.caller.client.cancel(id, { waitMs: 0 }));
     await expectOneOutcome(service, id, "cancelled");
@@ -98,12 +101,28 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
     );
   });
 
-  test.each(points(1))("owner, $when committing a rejection", async (point) => {
+  test.each(points(2))("owner, $when write $at of a rejection", async (point) => {
     const [{ caller }, id] = [service, (lastId += 1)];
     const signed = caller.sign(id, "a", { codec: 9 });
     await crashOwner(point, () => caller.offer(signed));
     expect(await caller.settle(signed)).toMatchObject({ reason: "codec_mismatch" });
     expect([await caller.history(id), await service.slots()]).toEqual([[], []]);
+  });
+
+  test.each(points(1))("owner, $when committing a binding together with an admission", async (point) => {
+    const { caller, configuration, stopOwner, startOwner } = await createService(rig, `binding${point.when}`);
+    const { store } = rig.parts;
+    const signed = caller.sign(1, "a");
+    await stopOwner();
+    await caller.offer(signed);
+    await store.append(configuration.service, configuration.administrator, { kind: "retire", expectedRevision: 1 });
+    await (
+      await start(rig, { party: "owner", configuration }, point)
+    ).crashed;
+    startOwner();
+    expect(await caller.settle(signed)).toMatchObject({ stage: "completed" });
+    for (const revision of [undefined, 2])
+      expect(await store.binding(configuration.service, revision)).toMatchObject({ revision: 2, retired: true });
   });
 
   test.each(points(1))("gateway, $when storing an input", async (point) => {

@@ -7,6 +7,7 @@ import { applicationCalls } from "../../../services/serving/owner/application-ca
 import { type OwnerOptions, runOwner } from "../../../services/serving/owner/owner.ts";
 import { ServingStore } from "../../../services/serving/store.ts";
 import { gatewayTelemetry, ownerTelemetry } from "../../../services/serving/telemetry.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
 import { createMetrics } from "../../../shared/daemon/metrics.ts";
 import { type Host, hostEndpoint } from "../../../shared/endpoint/index.ts";
@@ -51,7 +52,12 @@ export function joinAsDaemon(space: { readonly url: string; readonly state: stri
     const startOwner = (configuration: Configuration, setup: OwnerSetup = {}) => {
       const stopping = new AbortController();
       const options = { ...ownerOptions, store: openStore(setup), observeMs: 20, ...setup };
-      const ended = runOwner(options, configuration, stopping.signal).catch((error: unknown) => error);
+      // Like the daemon, start again if the broker was too slow.
+      const run = (): Promise<unknown> =>
+        runOwner(options, configuration, stopping.signal).catch((error: unknown) =>
+          isCode(error, "unavailable") && !stopping.signal.aborted ? run() : error,
+        );
+      const ended = run();
       const stop = async (): Promise<void> => {
         stopping.abort();
         await ended;

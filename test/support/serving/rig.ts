@@ -1,13 +1,16 @@
 /** A space with an in-process gateway. Each test creates its own service, with an owner, an application and a caller. */
 import { generateKeyPairSync } from "node:crypto";
 import { join } from "node:path";
+import { expect } from "vitest";
 import { administrationHandlers } from "../../../services/serving/administration.ts";
+import type { ServingStore } from "../../../services/serving/store.ts";
 import { deferred } from "../../../shared/async/deferred.ts";
-import { leaderNext } from "../../../shared/broker/storage/reads.ts";
+import { directPage } from "../../../shared/broker/storage/reads.ts";
 import { decode } from "../../../shared/protocol/serving/codec.ts";
 import { PolicyAnswer } from "../../../shared/protocol/serving/contract.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
 import {
+  Active,
   type CommandOf,
   type Configuration,
   Operation,
@@ -135,14 +138,31 @@ async function createCaller(
         if (answer.code !== 202) return answer;
       }
     },
-    /** Every phase that was ever stored for an operation. */
-    history: async (operation: number): Promise<string[]> => {
-      const subject = store.subjects.record(profile.service, servingKey.operation(profile.principal, operation));
-      const next = (seq: number) => leaderNext(store.nc, store.stream, subject, seq + 1);
-      const phases: string[] = [];
-      for (let entry = await next(0); entry; entry = await next(entry.seq))
-        phases.push(decode(Operation, entry.data).phase);
-      return phases;
-    },
+    history: (operation: number) =>
+      historyOf(store, profile.service, servingKey.operation(profile.principal, operation)),
   };
+}
+
+/** The phase of each different record that was ever stored for an operation, in a commit or under its key. */
+async function historyOf(
+  { nc, stream, subjects }: ServingStore,
+  service: number,
+  key: Key<Operation>,
+): Promise<string[]> {
+  const phases = new Map<string, string>();
+  for (const source of [servingKey.active, key]) {
+    const { messages } = await directPage(nc, stream, { filter: subjects.record(service, source), batch: 1000 });
+    for (const { data } of messages) {
+      const record = source === key ? decode(Operation, data) : recordIn(decode(Active, data), key);
+      if (record !== undefined) phases.set(JSON.stringify(record), record.phase);
+    }
+  }
+  return [...phases.values()];
+}
+
+/** Matches a response at any resource revision, which changes when a record is copied from its commit to its key. */
+export function atAnyRevision(response: unknown): object {
+  return JSON.parse(JSON.stringify(response), (name, value: object) =>
+    name === "resource" ? { ...value, revision: expect.any(Number) as unknown } : value,
+  ) as object;
 }
