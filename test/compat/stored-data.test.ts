@@ -45,6 +45,7 @@ test.runIf(hasRelease).each(["user", "static"])(
     const upgraded = cliAt(CHECKOUT, state);
     await upgraded.up();
     await expectComplete(upgraded, bob);
+    expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
     await released.json("dm", bob, "from an old client", "--as", "alice");
     await upgraded.json("dm", bob, "to an old client", "--as", "alice");
     expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startClusterWorld } from "../support/cluster-world.ts";
 import { type Project, createGitUrl, installInEmptyProject, packTarball } from "../support/installed-package.ts";
 import { freePort } from "../support/nats-server.ts";
+import { expectServingExample } from "../support/serving/example.ts";
 
 const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 
@@ -92,6 +93,14 @@ describe.each([
       await expectRecovery(second, third, "host.creds", "caller.creds");
     }, 240_000);
   });
+
+  test.runIf(createSource === packTarball)(
+    "the Serving guide's example starts one workflow run",
+    async () => {
+      await expectServingExample({ ...project, server });
+    },
+    180_000,
+  );
 
   test("the exports share one CotalError class and the application's zod", async () => {
     expect(JSON.parse(await project.run("node", "instances.mjs"))).toEqual({

@@ -8,6 +8,7 @@ const ROOT = join(import.meta.dirname, "..", "..");
 
 export type Project = {
   readonly directory: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
   /** Runs a program in the project and returns its standard output. Rejects if it fails. */
   readonly run: (program: string, ...args: string[]) => Promise<string>;
 };
@@ -27,7 +28,7 @@ function userEnv(): Record<string, string | undefined> {
 
 function projectAt(directory: string): Project {
   const options = { cwd: directory, env: { ...userEnv(), COTAL_STATE: join(directory, "state") }, extendEnv: false };
-  return { directory, run: async (program, ...args) => (await execa(program, args, options)).stdout };
+  return { directory, env: options.env, run: async (program, ...args) => (await execa(program, args, options)).stdout };
 }
 
 /** Copies the working tree, uncommitted changes included, so that building leaves the checkout untouched. */
