@@ -42,6 +42,12 @@ function inferAuthMode(state: string): AuthMode | undefined {
   return modes.includes("user") ? "user" : modes.find((mode) => mode !== undefined);
 }
 
+/** The gateway's settings in the environment of `cotal up`, such as its port or quotas. */
+export function userServingSettings(): Record<string, string> {
+  const names = Object.keys(process.env).filter((name) => name.startsWith(daemonVariable("serving", "")));
+  return Object.fromEntries(names.map((name) => [name, process.env[name] ?? ""]));
+}
+
 export function daemonEnv(
   name: DaemonName,
   state: string,
@@ -55,7 +61,10 @@ export function daemonEnv(
     COTAL_SPACES: "*",
     [daemonVariable(name, "KEYS")]: trustPaths(state).keys(name, "{space}"),
   };
-  if (name === "serving") return { ...env, COTAL_SERVING_PORT_FILE: planePaths(state).servingPort };
+  if (name === "serving") {
+    const own = userServingSettings();
+    return { ...own, ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : planePaths(state).servingPort };
+  }
   if (name !== "auth") return env;
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.
   return {

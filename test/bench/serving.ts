@@ -6,6 +6,7 @@ import { fork } from "node:child_process";
 import { createPublicKey, randomInt } from "node:crypto";
 import { Agent, request } from "node:http";
 import { join } from "node:path";
+import type { Host } from "../../shared/endpoint/index.ts";
 import { ServingRoute } from "../../shared/protocol/serving/http-shapes.ts";
 import { commandRequest, signRead, signSend } from "../../shared/serving/signing.ts";
 import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
@@ -27,14 +28,16 @@ const agent = new Agent({ keepAlive: true, timeout: 2000 });
 export async function serving(report: Report): Promise<void> {
   const plane = await startPlane(withDaemons("serving"));
   const baseline = fork(join(import.meta.dirname, "serving-bare.ts"));
+  let host: Host | undefined;
   try {
-    const host = await publishJobs(plane, ({ payload }) => payload);
+    host = await publishJobs(plane, ({ payload }) => payload);
     const caller = await enrolCaller(plane, "ci", plane.state);
     const pem = createPublicKey(caller.key).export({ format: "pem", type: "spki" });
     const bareUrl = String(await ask(baseline, "start", { state: plane.state, server: plane.server, pem }));
-    await measure(plane, createLoad(caller, bareUrl), report).finally(host.drain);
+    await measure(plane, createLoad(caller, bareUrl), report);
   } finally {
     agent.destroy();
+    await host?.drain();
     await endChild(baseline);
     await plane.stop();
   }

@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Host } from "../../shared/endpoint/index.ts";
-import { type TestPlane, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { freePort } from "../support/nats-server.ts";
 import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/plane.ts";
 import { atAnyRevision } from "../support/serving/rig.ts";
 
@@ -102,9 +103,11 @@ test("a restore keeps outcomes and pending operations, and needs callers' keys r
 
   plane = planeOn(join(folder, "restored"), plane.port);
   await plane.json("restore", join(folder, "backup"));
-  await plane.json("up", "--detach", "--port", String(plane.port), withDaemons("serving"));
+  const port = String(await freePort());
+  const up = ["up", "--detach", "--state", plane.state, "--port", String(plane.port), withDaemons("serving")];
+  expect(await cli(up, { env: { COTAL_SERVING_PORT: port } })).toMatchObject({ code: 0 });
   const [service] = await plane.json("serving", "list");
-  expect(service).toMatchObject({ retired: true, pending: 1 });
+  expect(service).toMatchObject({ retired: true, pending: 1, url: `http://127.0.0.1:${port}` });
   expect(await ci("result", "1", "--url", String(service?.["url"]))).toMatchObject(refused("revoked"));
   await plane.json("serving", "publish", "jobs", ENDPOINT);
   expect((await plane.run("doctor")).out).toContain(`bound to ${ENDPOINT}, which is not registered`);

@@ -228,8 +228,9 @@ test("S.23 a caller's open requests are limited, and a disconnect frees one with
 test("S.14 the application refuses any other origin, even one that the broker allows", async () => {
   const { text } = await rig.space.mint({ actor: "direct", capabilities: [`${service.endpoint}:ingress`] });
   const session = await connect({ servers: [rig.space.url], credentials: { kind: "static", text } });
+  rig.cleanups.push(() => session.close());
   const args = { ...service.application.invocations[0], payload: "" };
-  const call = session.endpoints.call(service.endpoint, "serving-invoke", args).finally(() => session.close());
+  const call = session.endpoints.call(service.endpoint, "serving-invoke", args);
   await expect(call).rejects.toThrow("only from its configured service");
 });
 

@@ -217,8 +217,8 @@ test("S.22 S.23 S.24 S.25 S.33 S.34 S.35 each way of ending has its own outcome,
 async function expectTimeout({ caller }: TestService, id: number): Promise<void> {
   for (let ms = 200; ; ms *= 2) {
     const answer = await caller.settle(caller.sign(id, "hold", { deadline: Date.now() + ms }));
-    if (answer["reason"] !== "deadline_out_of_range")
-      return expect(answer).toMatchObject({ code: 200, stage: "service_admitted" });
+    if (answer["reason"] === "deadline_out_of_range") continue;
+    return expect(answer).toMatchObject({ code: 200, stage: "service_admitted" });
   }
 }
 

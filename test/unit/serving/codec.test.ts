@@ -94,7 +94,9 @@ test("S.26 any signed request survives a round trip", () => {
     command,
   });
   fc.assert(
-    fc.property(sends, (send) => void expect(decode(Send, encode(Send, send))).toEqual(send)),
+    fc.property(sends, (send) => {
+      expect(decode(Send, encode(Send, send))).toEqual(send);
+    }),
     { numRuns: runs(2000) },
   );
 });
