@@ -24,7 +24,7 @@ import { Plane } from "../../shared/protocol/base/subjects.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { serveAndRegister } from "../../shared/service/endpoint.ts";
 import { type ServiceInstance, joinWithoutKeys, summarise } from "../../shared/service/join.ts";
-import { type Liveness, createLiveness } from "../../shared/service/liveness.ts";
+import { createLiveness } from "../../shared/service/liveness.ts";
 import { agentIdentities } from "../../shared/service/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/service/run.ts";
 import type { SpaceScope } from "../../shared/service/scope.ts";
@@ -54,11 +54,11 @@ export async function openSpace(
   telemetry: Telemetry,
 ): Promise<OpenedSpace> {
   const settings = settingsFor(scope.space, templates);
-  let liveness: Liveness | undefined;
+  const onDisconnect: (() => void)[] = [];
   const instance = await joinWithoutKeys(scope, "supervisor", {
     instanceId: lockInstance(scope, settings.data),
     onFrontStatus: ({ type }) => {
-      if (type === "down") liveness?.disconnected();
+      if (type === "down") for (const listener of onDisconnect) listener();
     },
   });
   const routing = startHosting(scope, instance, sharedState(instance.store.nc, scope.space), settings, telemetry);
@@ -69,7 +69,7 @@ export async function openSpace(
     maxRequestBytes: () => MAX_REQUEST_BYTES,
   });
   scope.onStop(served.stop);
-  liveness = createLiveness({
+  const liveness = createLiveness({
     nc: instance.front.nc,
     space: scope.space,
     plane: Plane.Manager,
@@ -78,6 +78,7 @@ export async function openSpace(
     onDropped: (reason) => scope.log.debug("Dropped a liveness probe", { reason }),
   });
   liveness.bind();
+  onDisconnect.push(liveness.disconnected);
   scope.onStop(liveness.unbind);
   return { summary: { ...summarise(instance), workspace: settings.workspace, personas: settings.personas } };
 }

@@ -1,5 +1,6 @@
 /** The state that all managers of a space share. This is the only file of the manager that uses the store account. */
 import type { NatsConnection } from "@nats-io/transport-node";
+import pLimit from "p-limit";
 import { z } from "zod";
 import { readResult } from "../../shared/broker/journal/facts.ts";
 import { changeJson, readJson, unreadableRowError } from "../../shared/broker/storage/json-rows.ts";
@@ -19,11 +20,13 @@ export type SharedRow<T> = {
   readonly update: (change: (current: T | undefined) => T | undefined) => Promise<T | undefined>;
 };
 
+const PAGE_SIZE = 500;
+
 const PersonasRow = z.object({ v: z.literal(1), personas: z.array(z.object({ name: z.string(), text: z.string() })) });
 
 export type SharedState = {
   readonly name: (owner: string, name: string) => SharedRow<NameRow>;
-  readonly names: () => Promise<NameRow[]>;
+  readonly heldNames: () => Promise<NameRow[]>;
   readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
@@ -54,31 +57,46 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     };
   }
 
-  async function scan<T>(schema: z.ZodType<T>, filter: string): Promise<[key: string, value: T][]> {
-    const rows = new Map<string, T>();
-    for await (const { key, data } of allRows(store, records, { filter, limit: 500 })) {
-      const parsed = schema.safeParse(parseJson(data));
-      if (parsed.success) rows.set(key, parsed.data);
-    }
-    return [...rows];
-  }
-
   return {
     name: (owner, name) => row(NameRow, nameKey(owner, name)),
-    names: async () => (await scan(NameRow, recordFilter("epname"))).map(([, value]) => value),
+    heldNames: heldNameReader(store, records),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
     hasResult: async ({ caller: { principal, uid }, goalId }) =>
       (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
-    managers: async () => {
-      const rows = await scan(RegistrationStatus, recordFilter("svc", "status").replace("*", EndpointName.Manager));
-      return rows.flatMap(([key, { state }]) =>
-        state === "stopped" ? [] : (parseRecordKey(key)?.values.instanceId ?? []),
-      );
-    },
+    managers: () => readManagers(store, records),
     capabilitiesOf: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
       return grant && (grant.capabilities ?? []);
     },
   };
+}
+
+/** Released names are never deleted, so each call reads only the rows that have changed since the last one. */
+function heldNameReader(store: NatsConnection, bucket: string): SharedState["heldNames"] {
+  const held = new Map<string, NameRow>();
+  const serially = pLimit(1);
+  let cursor = 1;
+  return () =>
+    serially(async () => {
+      const request = { filter: recordFilter("epname"), cursor, limit: PAGE_SIZE };
+      for await (const { key, data, seq } of allRows(store, bucket, request)) {
+        const row = NameRow.safeParse(parseJson(data)).data;
+        if (row === undefined || row.state === "released") held.delete(key);
+        else held.set(key, row);
+        cursor = seq + 1;
+      }
+      return [...held.values()];
+    });
+}
+
+async function readManagers(store: NatsConnection, bucket: string): Promise<string[]> {
+  const filter = recordFilter("svc", "status").replace("*", EndpointName.Manager);
+  const managers: string[] = [];
+  for await (const { key, data } of allRows(store, bucket, { filter, limit: PAGE_SIZE })) {
+    const instanceId = parseRecordKey(key)?.values.instanceId;
+    const state = RegistrationStatus.safeParse(parseJson(data)).data?.state ?? "stopped";
+    if (instanceId !== undefined && state !== "stopped") managers.push(instanceId);
+  }
+  return managers;
 }

@@ -33,7 +33,7 @@ export async function manager(report: Report): Promise<void> {
   cleanup.defer(space.stop);
   const command = (file: string): string => `command: ${JSON.stringify([process.execPath, join(directory, file)])}`;
   space.writePersona("program", "agent: program", command("manager-program.mjs"));
-  space.writePersona("clock", "agent: acp", command("manager-acp.mjs"), "maxTurnsPerHour: 100000");
+  space.writePersona("clock", "agent: acp", command("manager-acp.ts"), "maxTurnsPerHour: 100000");
 
   const emit: Emit = (metric, { ours, bare }) => report(benchLine("manager", metric, ours, bare), metric);
   await measureWake({ space, directory }, emit);
@@ -46,7 +46,7 @@ async function buildPackage(directory: string): Promise<string> {
   await Promise.all([bundleCli(dist), bundleServices(dist), bundleLibrary(dist)]);
   for (const file of ["package.json", "exports/client.js", "exports/signed-in.js"])
     cpSync(join(ROOT, file), join(directory, file));
-  for (const file of ["manager-program.mjs", "manager-acp.mjs"])
+  for (const file of ["manager-program.mjs", "manager-acp.ts"])
     cpSync(join(import.meta.dirname, file), join(directory, file));
   return dist;
 }
@@ -105,7 +105,8 @@ async function measureWake(bench: Bench, emit: Emit): Promise<void> {
     if (reply.done === true) throw new Error("the session closed");
     return Number(BigInt(reply.value.text) - sentAt) / 1e6;
   };
-  const results = await inTurn(WAKE_ROUNDS, latency(agent.name), latency("bare")).finally(stopBare);
+  const results = await inTurn(WAKE_ROUNDS, latency(agent.name), latency("bare"));
+  await stopBare();
   emit(
     {
       metric: "wake_p50",

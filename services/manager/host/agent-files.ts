@@ -52,6 +52,8 @@ const AgentRecord = z.object({
   crashes: z.array(z.object({ launch: z.number(), at: z.number() })),
   /** The turns that count against `permits.turns`. */
   turnIds: z.array(z.string()),
+  /** Checkpoint tokens of permission requests that may still be open. */
+  approvals: z.array(z.string()),
   /** A requested restart that has not happened yet. */
   restart: z.object({ fresh: z.boolean() }).optional(),
   /** Once set, the agent is only ever cleaned up. */

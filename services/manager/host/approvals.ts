@@ -8,12 +8,12 @@
 import { checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { PermissionRequest } from "../runner/control/protocol.ts";
-import type { AgentRecord } from "./agent-files.ts";
-import type { HostContext } from "./context.ts";
+import type { Agent } from "./agent.ts";
 
 const MAX_PROMPT_LENGTH = 7900;
 
-export function relayPermissionRequests(context: HostContext, record: AgentRecord, runner: Runner): void {
+export function relayPermissionRequests(agent: Agent, runner: Runner): void {
+  const { context, record } = agent;
   const { checkpoints, closing, log } = context;
   const open = new Map<string, AbortController>();
   const warn = (err: unknown): void => {
@@ -22,9 +22,10 @@ export function relayPermissionRequests(context: HostContext, record: AgentRecor
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {
     const { id, expiresAt } = request;
-    const token = checkpointToken(record.agentId, id, expiresAt);
+    const token = tokenOf(agent, request);
     const approval = { owner: record.owner, source: `agent ${record.name}`, prompt: promptOf(request) };
     try {
+      agent.save({ approvals: [...new Set([...agent.record.approvals, token])] });
       await checkpoints.create({ token, deadline: expiresAt, approval });
       const { state, answer } = await checkpoints.wait(token, withdrawn);
       await runner.call("decide", { id, allow: state === "resumed", ...(answer && { by: answer.by }) });
@@ -36,6 +37,7 @@ export function relayPermissionRequests(context: HostContext, record: AgentRecor
       }
       await checkpoints.cancel(token);
     }
+    forget(agent, token);
   };
 
   const update = (requests: readonly PermissionRequest[]): void => {
@@ -52,6 +54,25 @@ export function relayPermissionRequests(context: HostContext, record: AgentRecor
   };
   runner.onStatus(({ permissions }) => update(permissions));
   void runner.exited.then(() => update([]), warn);
+}
+
+/** Withdraws approvals whose requests ended while no manager was watching, such as at a shutdown. */
+export async function withdrawStaleApprovals(agent: Agent): Promise<void> {
+  // A runner that was just adopted has not reported its requests yet.
+  if (agent.process?.isReady === false) return;
+  const { checkpoints } = agent.context;
+  const open = agent.process?.runner.status().permissions.map((request) => tokenOf(agent, request)) ?? [];
+  for (const token of agent.record.approvals.filter((stored) => !open.includes(stored))) {
+    if ((await checkpoints.get(token))?.state === "waiting") await checkpoints.cancel(token);
+    forget(agent, token);
+  }
+}
+
+const tokenOf = ({ record }: Agent, { id, expiresAt }: PermissionRequest): string =>
+  checkpointToken(record.agentId, id, expiresAt);
+
+function forget(agent: Agent, token: string): void {
+  agent.save({ approvals: agent.record.approvals.filter((other) => other !== token) });
 }
 
 function promptOf({ title, detail }: PermissionRequest): string {

@@ -56,5 +56,5 @@ function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
     agent.notify();
   });
   agent.process = process;
-  relayPermissionRequests(context, record, runner);
+  relayPermissionRequests(agent, runner);
 }

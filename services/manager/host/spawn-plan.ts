@@ -37,6 +37,7 @@ export async function planSpawn({ catalog, workspace }: HostContext, goal: Spawn
     restarts: 0,
     crashes: [],
     turnIds: [],
+    approvals: [],
   };
 }
 

@@ -17,6 +17,7 @@ import type { Failure } from "../runner/control/protocol.ts";
 import { readTranscript } from "../runner/transcript.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
+import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
 import { adoptProcess, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
@@ -72,6 +73,7 @@ async function run(agent: Agent): Promise<void> {
   if (lifecycleUid === undefined)
     return agent.end({ ...BY_MANAGER, state: "stopped", reason: "its identity was revoked" });
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
+  await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
@@ -165,6 +167,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   if (!hasRunner && record.hasBeenReady)
     await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
   await context.identities.retire(credentialOf(record));
+  await withdrawStaleApprovals(agent);
   await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   if (record.worktree !== undefined)
     await removeWorktreeIfClean(record.worktree).catch(warn("Could not remove a worktree"));

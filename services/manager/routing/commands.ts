@@ -128,7 +128,7 @@ async function forceDespawn(
 /** An agent's children cannot sign in without it, so they end with it. */
 export async function despawnChildren({ state, fleet }: RoutingContext, parent: AgentRecord): Promise<void> {
   if (parent.persona.capabilities === undefined) return;
-  const children = (await state.names()).filter(
+  const children = (await state.heldNames()).filter(
     ({ claimant }) => claimant !== null && parent.uids.includes(claimant.caller.uid),
   );
   const cause = { by: "manager", reason: `its parent ${parent.name} ended` };

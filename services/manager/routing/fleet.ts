@@ -16,7 +16,7 @@ export type Gathered<T> = {
 
 export type Fleet = {
   readonly call: <N extends Operation>(manager: string, operation: N, args: HostArgs<N>) => Promise<HostResult<N>>;
-  /** Calls every running manager, or only the one given. */
+  /** Calls every manager that is running or has agents, or only the one given. */
   readonly gather: <N extends Operation>(
     operation: N,
     args: HostArgs<N>,
@@ -51,7 +51,9 @@ export function createFleet({ executor, state, closing }: HostContext, local: Ho
   return {
     call,
     gather: async <N extends Operation>(operation: N, args: HostArgs<N>, only?: string) => {
-      const managers = only === undefined ? [...new Set([self, ...(await state.managers())])] : [only];
+      const [registered, names] = await Promise.all([state.managers(), state.heldNames()]);
+      const required = only === undefined ? [self, ...names.map(({ manager }) => manager)] : [only];
+      const managers = only === undefined ? [...new Set([...required, ...registered])] : required;
       const gathered: Gathered<HostResult<N>> = { answers: [], failures: [] };
       const ask = (manager: string): Promise<unknown> =>
         call(manager, operation, args).then(
@@ -59,11 +61,9 @@ export function createFleet({ executor, state, closing }: HostContext, local: Ho
           (thrown: unknown) => gathered.failures.push({ manager, error: toCotalError(thrown) }),
         );
       await Promise.all(managers.map(ask));
-      if (only !== undefined || !gathered.failures.some(isNotRunning)) return gathered;
       // A killed manager stays registered. Once it has no agents, nothing is missing without it.
-      const holders = (await state.names()).filter((row) => row.state !== "released").map(({ manager }) => manager);
       const failures = gathered.failures.filter(
-        (failure) => !isNotRunning(failure) || holders.includes(failure.manager),
+        (failure) => !isNotRunning(failure) || required.includes(failure.manager),
       );
       return { answers: gathered.answers, failures };
     },

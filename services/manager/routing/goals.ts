@@ -12,7 +12,13 @@ import {
   type TurnArgs,
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import {
+  type CotalError,
+  ErrorCode,
+  Outcome,
+  notExecuted,
+  toCotalError,
+} from "../../../shared/protocol/base/errors.ts";
 import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
 import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
@@ -73,9 +79,10 @@ export async function spawn(context: RoutingContext, args: SpawnArgs, action: Ac
   };
   const info = await poll(attempt, deadline, action.signal).catch(async (thrown: unknown) => {
     if (isCode(action.signal.reason, ErrorCode.Cancelled)) {
-      // A launch that is under way may not have claimed the goal yet.
-      await launching?.catch(() => undefined);
-      await poll(() => cancelSpawn(context, goal, action.from), Date.now() + CANCEL_MS, context.closing);
+      const cancel = () => poll(() => cancelSpawn(context, goal, action.from), Date.now() + CANCEL_MS, context.closing);
+      await cancel();
+      // A launch that is under way may not have created the agent yet.
+      await launching?.then(cancel, cancel);
     }
     throw thrown;
   });
@@ -111,13 +118,16 @@ async function chooseManager({ fleet }: RoutingContext, goal: SpawnGoal): Promis
     .filter(({ result }) => result.freeSlots > 0)
     .toSorted((a, b) => affinity(b.result) - affinity(a.result) || b.result.freeSlots - a.result.freeSlots);
   if (best !== undefined) return best.manager;
-  if (answers.length > 0) throw noCapacityError();
   const errors = failures.map(({ error }) => error);
+  // A manager that is only slow is asked again.
+  const timeout = errors.find((error) => isTransient(error) && error.outcome === Outcome.Unknown);
+  if (timeout !== undefined) throw timeout;
+  if (answers.length > 0) throw noCapacityError();
   const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
   if (specific !== undefined) throw specific;
   // A manager that did not answer may have the persona, so this is not a definite `not-found`.
   const silent = errors.find(isTransient);
-  if (silent === undefined) throw errors[0];
+  if (silent === undefined) throw toCotalError(errors[0]);
   const message = `no reachable manager can start ${goal.args.persona}, and ${silent.message}`;
   throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
 }

@@ -44,8 +44,8 @@ export function orphanRepair(context: HostContext, agents: HostedAgents, fleet: 
   };
 
   return async () => {
-    for (const row of await state.names()) {
-      if (row.state === "released" || files.has(row.agentId) || context.closing.aborted) continue;
+    for (const row of await state.heldNames()) {
+      if (files.has(row.agentId) || context.closing.aborted) continue;
       const repair = row.manager === executor.instanceId ? agents.exclusively(() => repairOwn(row)) : repairOther(row);
       await repair.catch((err: unknown) => log.warn("Could not recover an agent", { agent: row.name, err }));
     }

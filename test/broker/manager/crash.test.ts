@@ -59,13 +59,15 @@ test.each(["pid", "runnerPid"] as const)(
 );
 
 test("down stops the agents, and up brings them back with their unread messages", async () => {
-  const { uid } = await agents.control("helper", "pause");
+  const { uid } = await agents.get("helper");
+  await space.session.dm("helper", "run tests");
+  await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
   await space.session.dm("helper", "sent before the shutdown");
   await space.plane.json("down");
   await expect.poll(() => processesUsing(space.plane.state), POLL).toEqual([]);
   await space.up();
-  await untilAgent(agents, "helper", { state: "paused", uid });
-  await agents.control("helper", "resume");
+  await untilAgent(agents, "helper", { state: "waiting", uid });
+  await approveNext();
   await space.untilReceived("sent before the shutdown");
 });
 
