@@ -187,6 +187,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
       flush();
     },
     stop: () => {
+      loop.close();
       holds.stop();
       flush();
     },

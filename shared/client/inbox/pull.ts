@@ -53,6 +53,8 @@ export type PullLoop = {
    * Stops pulling and waits until every outstanding pull is answered or expired. Late messages still reach `onMessage`.
    */
   readonly stop: () => Promise<void>;
+  /** Clears the timer without waiting for pulls, so that it does not keep the process alive. */
+  readonly close: () => void;
 };
 
 /** A pull counts as lost if it has no response this long after its expiry. */
@@ -213,6 +215,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       sendPulls();
     },
     state: () => state,
+    close: () => clearInterval(timer),
     stop: async () => {
       stopping = true;
       // A pull cannot be cancelled, and for a while after an unsubscribe the broker would still send it a message,
