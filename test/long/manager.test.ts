@@ -53,8 +53,8 @@ test("spawns and despawns complete when the manager is killed part-way", async (
 test("W136A.06 a slow start ends as uncertain, and stays listed until it is despawned", async () => {
   const space = await start();
   space.writePersona("slow", "agent: program", "command: [sleep, 600]");
-  const details = including({ kind: "ai.cotal.goal.entity-running" });
-  await expect(space.agents.spawn({ persona: "slow" })).rejects.toMatchObject({ outcome: "unknown", details });
+  const details = including({ kind: "ai.cotal.goal.entity-running" }, expect.objectContaining({ state: "uncertain" }));
+  await expect(space.agents.spawn({ persona: "slow" })).rejects.toMatchObject({ details });
   expect((await space.agents.list()).agents).toMatchObject([{ name: "slow", state: "starting" }]);
   await space.agents.despawn("slow");
   await expectNothingLeft(space, "slow");

@@ -75,7 +75,7 @@ export function spaceRestorer(who: Who): Expected[] {
         ...pub(...["gate", "stage", "actor"].map((family) => kv("auth", `${family}.>`))),
         ...pub(...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*"].map((key) => kv("records", key))),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
-        ...pub(...["uid", "lifecycle", "frontier"].map((family) => kv("records", `${family}.>`))),
+        ...pub(...["uid", "lifecycle", "frontier", "epname", "personas"].map((family) => kv("records", `${family}.>`))),
       ],
       deny: [],
       mustNot: [

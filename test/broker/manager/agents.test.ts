@@ -214,6 +214,27 @@ describe("spawning", () => {
     await expect(agents.get({ name: "reused", uid: agent.uid })).rejects.toMatchObject({ code: "not-found" });
   });
 
+  test("an SDK program is ready once it connects, and exits when it closes its session", async () => {
+    const file = join(space.root, "once.mjs");
+    const source = [
+      `import { connect, managedAgent } from "${new URL("../../../shared/client/index.ts", import.meta.url).href}";`,
+      "const session = await connect(managedAgent());",
+      "session.onItem(() => session.close());",
+    ];
+    writeFileSync(file, source.join("\n"));
+    space.writePersona(
+      "once",
+      "agent: program",
+      `command: ${JSON.stringify([process.execPath, file])}`,
+      "supervise: false",
+    );
+    expect(await agents.spawn({ persona: "once" })).toMatchObject({ state: "idle" });
+    await space.session.dm("once", "goodbye");
+    expect((await untilAgent(agents, "once", { state: "escalated" })).ended?.reason).toMatch(
+      /code 0.*restarts are disabled/,
+    );
+  });
+
   test("a slow start is listed, and cancelling it removes the process", async () => {
     space.writePersona("slow", "agent: program", "command: [sleep, 600]");
     const spawn = agents.spawn({ persona: "slow" }, { goalId: "slow" }).catch((error: unknown) => error);
