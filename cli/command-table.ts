@@ -291,6 +291,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/restore.ts")).registerRestore,
     },
     {
+      name: "anchor",
+      summary: "Manage the keys that may sign artifacts",
+      load: async () => (await import("./commands/anchor.ts")).registerAnchor,
+    },
+    {
       name: "keys",
       summary: "Rotate signing keys",
       load: async () => (await import("./commands/keys.ts")).registerKeys,

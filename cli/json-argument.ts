@@ -1,6 +1,7 @@
 /** Parsers for JSON and duration options. */
 import { readStdinText, readTextFile } from "../shared/files/text.ts";
 import { UsageError } from "./exit.ts";
+import { parseDuration } from "../shared/language/library/duration.ts";
 
 const FROM_FILE = "@";
 const FROM_INPUT = "-";
@@ -87,5 +88,14 @@ export function durationOption(name: string): (value: string) => number {
     const ms = Number(count) * (UNITS[unit ?? ""] ?? Number.NaN);
     if (ms >= 1) return ms;
     throw new UsageError(`${name} takes a time such as 500ms, 15s or 2m, not ${JSON.stringify(value)}`);
+  };
+}
+
+/** Like `durationOption`, but also accepts hours and days. */
+export function lifetimeOption(name: string): (value: string) => number {
+  return (value) => {
+    const ms = parseDuration(value);
+    if (ms >= 1000) return ms;
+    throw new UsageError(`${name} takes a time such as 90s, 15m, 8h or 7d, not ${JSON.stringify(value)}`);
   };
 }

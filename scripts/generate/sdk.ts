@@ -8,6 +8,7 @@ import { code, codeBlock, page } from "./markdown.ts";
 const ENTRY_POINTS = {
   cotal: "shared/client/index.ts",
   "cotal/endpoint": "shared/endpoint/index.ts",
+  "cotal/signing": "shared/client/signing/index.ts",
   "cotal/runs": "shared/client/runs/index.ts",
   "cotal/serving": "shared/serving/index.ts",
   "cotal/agents": "shared/client/agents/index.ts",

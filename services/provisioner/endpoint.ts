@@ -4,7 +4,7 @@
  * Invariant: its status says "ready" only once the endpoint is being served.
  */
 import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { PROVISIONER_ADMIN_COMMANDS, ProvisionerCommand } from "../../shared/grants/commands.ts";
+import { AnchorCommand, PROVISIONER_ADMIN_COMMANDS, ProvisionerCommand } from "../../shared/grants/commands.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { awaitStopReport, serveBuiltin } from "../../shared/service/endpoint.ts";
 import type { ServiceInstance } from "../../shared/service/join.ts";
@@ -17,6 +17,7 @@ import { MAX_CHECKPOINT_BYTES } from "../../shared/protocol/api/checkpoint-shape
 import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
 import { startStateWriter } from "./checkpoints/service.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
+import { anchorHandlers } from "./commands/anchors.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
 
@@ -26,7 +27,7 @@ const isStateCommand = (command: string): boolean => Object.values<string>(State
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
 export function provisionerLane(command: string): string {
   if (isOperatorCommand(command)) return "desk";
-  if (isStateCommand(command)) return command;
+  if (isStateCommand(command) || Object.values<string>(AnchorCommand).includes(command)) return command;
   return DAEMON_COMMANDS.includes(command) ? "daemons" : "members";
 }
 
@@ -47,6 +48,7 @@ export async function serveProvisioner(
     endpoint: record.endpoint,
     handlers: {
       ...provisionerHandlers(context, instanceId),
+      ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },
     maxRequestBytes: (command) => (isStateCommand(command) ? MAX_CHECKPOINT_BYTES : Infinity),

@@ -28,6 +28,7 @@ import { isCoreEndpoint, isDeclarableCommand } from "../protocol/endpoint/names.
 import { badRequest } from "../protocol/base/errors.ts";
 import {
   ANYCAST_COMMANDS,
+  AnchorCommand,
   FEED_COMMANDS,
   MEMBER_COMMANDS,
   MEMBER_READS,
@@ -144,6 +145,7 @@ export function agentRows(scope: AgentScope): Row[] {
     ),
     ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
     ...goalReadRows(scope),
+    ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
     ...(scope.role === undefined ? [] : roleRows(scope, scope.role)),
@@ -224,6 +226,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
     ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),
     ...runOperatorRows(scope),
+    ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
     ...managerStatusRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),

@@ -218,3 +218,6 @@ export const DEPLOYER_COMMANDS: readonly ProvisionerCommand[] = [
 export const MANAGER_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   [Scope.Spawn, ["spawn", "status", "models", "resolve-cwd", "ps"]],
 ]);
+
+/** Served by the provisioner. Only the operator may change trust anchors. */
+export const AnchorCommand = { List: "anchors", Add: "anchor-add", Revoke: "anchor-revoke" } as const;

@@ -32,6 +32,7 @@ import { statusReportFilter } from "../protocol/endpoint/status-rail.ts";
 import { LIVE_QUEUE, Plane, TAKE_QUEUE, spaceSubjects } from "../protocol/base/subjects.ts";
 import {
   PROVISIONER_ADMIN_COMMANDS,
+  AnchorCommand,
   AuthCommand,
   EVICTION_COMMANDS,
   DeliveryCommand,
@@ -140,7 +141,12 @@ export function provisionerRows(scope: ServeScope): Row[] {
   const streams = [...Object.values(names).filter((name) => typeof name === "string"), ...allBuckets(scope.space)];
   return [
     inbox(front, scope),
-    ...serveRows(scope, EndpointName.Provisioner, [...GENERAL_COMMANDS, ...Object.values(StateCommand), DESCRIBE]),
+    ...serveRows(scope, EndpointName.Provisioner, [
+      ...GENERAL_COMMANDS,
+      ...Object.values(StateCommand),
+      ...Object.values(AnchorCommand),
+      DESCRIBE,
+    ]),
     pub(front, sys.ownConnections, "§13.1 check whether an instance's predecessor is connected"),
     sub(front, endpointSubjects(scope.space).replyGrant(scope.holder), "§13.2 reply rail"),
     ...evictionRows(scope),

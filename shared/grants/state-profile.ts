@@ -30,11 +30,19 @@ export function watchRows(space: string): Row[] {
   ];
 }
 
-/** Allows writing checkpoints, their answers and endpoints' own records. A restore also needs this. */
+/** Allows writing checkpoints, their answers, trust anchors and endpoints' own records. A restore also needs this. */
 export function stateRecordRows(space: string): Row[] {
-  const halves = (["spec", "status"] as const).flatMap((half) => [recordFilter("cp", half), customRecordFilter(half)]);
+  const halves = (["spec", "status"] as const).flatMap((half) => [
+    recordFilter("cp", half),
+    recordFilter("signer", half),
+    customRecordFilter(half),
+  ]);
   return [...halves, recordFilter("answer")].map((filter) =>
-    pub(store, kvKey(spaceNames(space).bucket.records, filter), "write checkpoints and endpoints' own records"),
+    pub(
+      store,
+      kvKey(spaceNames(space).bucket.records, filter),
+      "write checkpoints, anchors and endpoints' own records",
+    ),
   );
 }
 

@@ -32,9 +32,9 @@ const cache = new Map<string, Digests>([
   ],
 ]);
 
-/** Makes an optional daemon's commands callable. Its SDK does this, so that other programs never load its schemas. */
+/** Makes an optional feature's commands callable. Its SDK does this, so that other programs never load its schemas. */
 export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly ClusterDeclaration[]): void {
-  CLUSTERS.set(endpoint, clusters);
+  CLUSTERS.set(endpoint, [...new Set([...(CLUSTERS.get(endpoint) ?? []), ...clusters])]);
 }
 
 /** Returns `undefined` if the command is not built in. */

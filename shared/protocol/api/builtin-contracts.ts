@@ -14,9 +14,10 @@ import { STATE_CLUSTER } from "./state-contract.ts";
 import { WORKFLOW_CLUSTER } from "../run/contract.ts";
 import { SERVING_CLUSTER } from "../serving/contract.ts";
 import { MANAGER_CLUSTER } from "./manager-contract.ts";
+import { ANCHOR_CLUSTER } from "../signed/anchor-contract.ts";
 
 const CLUSTERS = {
-  [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER],
+  [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER, ANCHOR_CLUSTER],
   [EndpointName.Auth]: [AUTH_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
   [EndpointName.Manager]: [MANAGER_CLUSTER],

@@ -98,6 +98,7 @@ const TOKENS = {
   goalId: id,
   timerId: id,
   sessionId: id,
+  keyId: id,
   /** Identifies a checkpoint, where a long-running command waits to be resumed. */
   token: id,
   /** A managed agent's owner and name, joined by `-`. */

@@ -70,6 +70,12 @@ export const RECORD_KINDS = Object.freeze({
   cp: { tokens: ["endpoint", "token"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
   /** An answer offered to a checkpoint. */
   answer: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** A trust anchor (`spec`) and its revocation (`status`). The auth service also adds the keys that it certifies. */
+  signer: { tokens: ["keyId"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
+  /** A capability handle with its ancestors (`spec`), and its revocation (`status`). */
+  handle: { tokens: ["keyId", "id"], ...permanent, spec: "ledger", status: "ledger", reader: "daemon" },
+  /** The handles that one lifecycle has issued or redeemed, or the space's open sessions. */
+  delegations: { tokens: ["id"], ...permanent, writer: "ledger", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */

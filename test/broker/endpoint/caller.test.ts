@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { createCaller } from "../../../shared/client/rpc/caller.ts";
 import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
+import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { randomBytes } from "node:crypto";
 import { REQUEST_NONCE } from "../../../shared/protocol/base/grammar.ts";
@@ -31,6 +31,7 @@ import {
 } from "../../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
+import { ANCHOR_CLUSTER } from "../../../shared/protocol/signed/anchor-contract.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -136,6 +137,7 @@ describe("requests", () => {
     await call("auth", "actor-list", {});
     expect(auth.received[0]?.request.op).toMatchObject(builtinDigests("auth", "actor-list") ?? { none: true });
     await auth.stop();
+    addBuiltinEndpoint("provisioner", ANCHOR_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

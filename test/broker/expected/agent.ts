@@ -43,7 +43,7 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.inst.*.*.${me}`, `cotal.${s}.svc.*.${me}`, `cotal.${s}.take.reviewer.${me}`),
         ...pub(`cotal.${s}.live.manager.${me}`, `cotal.${s}.live.delivery.${me}`, `$KV.cotal_presence_${s}.${me}`),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
-        ...calls(who, "space"),
+        ...calls(who, "space", "anchors"),
         ...callsOf("delivery", who, ...MEMBER_READS),
         ...calls(who, "register", "caller-view", "checkpoint", "record"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),

@@ -73,7 +73,11 @@ export function spaceRestorer(who: Who): Expected[] {
         ...pub(`cotal.${s}.wfj.*`, kv("workflow", ">"), kv("admission", ">")),
         ...pub(...["run", "notice", "migration"].map((kind) => kv("records", `${kind}.workflow.>`))),
         ...pub(...["gate", "stage", "actor"].map((family) => kv("auth", `${family}.>`))),
-        ...pub(...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*"].map((key) => kv("records", key))),
+        ...pub(
+          ...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*", "signer.*.spec", "signer.*.status"].map((key) =>
+            kv("records", key),
+          ),
+        ),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
         ...pub(...["uid", "lifecycle", "frontier", "epname", "personas"].map((family) => kv("records", `${family}.>`))),
       ],

@@ -36,7 +36,7 @@ export function operator(who: Who): Expected[] {
           "history-purge",
         ),
         ...callsOf("serving", who, ...SERVING_COMMANDS),
-        ...calls(who, "endpoint-assign"),
+        ...calls(who, "endpoint-assign", "anchors", "anchor-add", "anchor-revoke"),
         ...callsOf("manager", who, "status"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),

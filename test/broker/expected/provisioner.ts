@@ -26,6 +26,9 @@ const COMMANDS = [
   "daemon-credential",
   "checkpoint",
   "approvals",
+  "anchors",
+  "anchor-add",
+  "anchor-revoke",
   "record",
   "describe",
 ];

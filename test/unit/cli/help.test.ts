@@ -15,6 +15,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   goal: "cancel list resume show",
   groups: "set show",
   keys: "finish rotate",
+  anchor: "add list revoke",
   limits: "set show",
   mcp: "config",
   run: "answer cancel check fork list migrate prune resume schedule show simulate start",

@@ -355,6 +355,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "channel-purge",
           "history-purge",
           "endpoint-assign",
+          "anchors",
+          "anchor-add",
+          "anchor-revoke",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),
         ...["publish", "retire", "policy", "expire", "services"].map(
@@ -494,7 +497,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.all.com_example_echo.say.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.self.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.owner.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.<me>.*",
-        ...["register", "caller-view", "checkpoint", "record"].map(call),
+        ...["register", "caller-view", "checkpoint", "record", "anchors"].map(call),
         ...[
           "durable-join",
           "durable-leave",
