@@ -1,5 +1,7 @@
 /** A state directory and a backup written by the first release open in this version, and its clients still work. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { execa } from "execa";
 import { expect, test } from "vitest";
 import { textsOf } from "../support/cli.ts";
 import { CHECKOUT, type Cli, RELEASE, cliAt, extractRelease, hasRelease, scratchDirectory } from "./release.ts";
@@ -31,6 +33,22 @@ async function expectComplete(cli: Cli, principal: string) {
   expect(await cli.run("doctor")).toMatchObject({ exitCode: 0 });
 }
 
+/** Actions need account exports that the release did not create. */
+async function expectActionRuns(cli: Cli, state: string, server: string, principal: string) {
+  await cli.json("endpoint", "assign", "com.example.builder", "--owner", principal.split(".")[0] ?? "");
+  await cli.json("actor", "grant", "builder", "--capability", "serve,com.example.builder");
+  const cwd = scratchDirectory();
+  // This file tells the program not to kill itself.
+  writeFileSync(join(cwd, "killed"), "");
+  const program = join(CHECKOUT, "test", "package", "consumer", "action.mjs");
+  const { stdout } = await execa(process.execPath, [program, server], {
+    cwd,
+    env: { COTAL_STATE: state },
+    timeout: 90_000,
+  });
+  expect(stdout).toContain("built");
+}
+
 test.runIf(hasRelease).each(["user", "static"])(
   `a state directory, a backup and a client of ${RELEASE} work with this version (%s auth)`,
   async (auth) => {
@@ -43,12 +61,13 @@ test.runIf(hasRelease).each(["user", "static"])(
     await released.json("down");
 
     const upgraded = cliAt(CHECKOUT, state);
-    await upgraded.up();
+    const server = await upgraded.up();
     await expectComplete(upgraded, bob);
     expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
     await released.json("dm", bob, "from an old client", "--as", "alice");
     await upgraded.json("dm", bob, "to an old client", "--as", "alice");
     expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
+    if (auth === "user") await expectActionRuns(upgraded, state, server, bob);
     await upgraded.json("down");
 
     const restored = cliAt(CHECKOUT, join(directory, "restored"));
