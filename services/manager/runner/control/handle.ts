@@ -79,7 +79,8 @@ export async function startRunner(directory: string, launch: Launch, env = proce
   const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
   const { description, tags, model } = launch.persona;
   const card = { description, tags, meta: { connector: input.command.preset, model } };
-  writeAccess(dir, { card, ...launch.access }, launch.user);
+  // Only an SDK program connects by itself, so no other agent needs to read its credential.
+  writeAccess(dir, { card, ...launch.access }, input.command.preset === "program" ? launch.user : undefined);
   const status: RunnerStatus = { state: "starting", turns, tokens, permissions: [] };
   replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
 
