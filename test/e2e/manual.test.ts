@@ -2,15 +2,18 @@
  * Runs the code blocks of the README and each guide, in order, against a new space. Only the broker's port is changed.
  *
  * - `sh` must exit with code 0. If it ends in `# keeps running`, it must print `Ready` and exit cleanly on Ctrl-C.
+ *   If it ends in `# waits for your answer`, it must start a run that reaches a checkpoint. `RUN` is that run's id.
  * - `js` is saved under the name in its first line, and a later `sh` block must run it.
  * - `text` lists lines that the preceding block must print. `…` matches anything.
- * - `json` illustrates a format and must parse.
+ * - `json` and `markdown` (a persona) illustrate a format and must parse.
  */
 import { globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
+import { parsePersona } from "../../shared/agents/persona-file.ts";
+import { OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
 import { planeOn } from "../support/cli.ts";
 import { codeBlocks, commandsOf } from "../support/documented.ts";
 import { freePort } from "../support/nats-server.ts";
@@ -18,7 +21,7 @@ import { printed } from "../support/printed.ts";
 import { programFile } from "../support/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
-const PAGES = globSync(["README.md", "docs/guides/*.md"], { cwd: ROOT });
+const PAGES = globSync(["README.md", "docs/guides/*.md"], { cwd: ROOT }).filter((page) => codeBlocks(page).length > 0);
 
 /** Commands that cannot run here, by prefix, with the reason. */
 const NOT_RUN = {
@@ -37,13 +40,16 @@ const runnable = (block: string): string =>
 const NPX = 'npx() { [ "$1" = cotal ] && shift && node "$CLI" "$@"; }';
 
 /** Creates an empty project that depends on this checkout, with its own state directory and port. */
-async function createProject() {
+async function createProject(needsAllDaemons: boolean) {
   const directory = mkdtempSync(join(tmpdir(), "cotal-manual-"));
   const plane = planeOn(join(directory, "state"), await freePort());
   onTestFinished(async () => {
     await plane.stop();
     rmSync(directory, { recursive: true });
   });
+  const git = execa({ cwd: directory });
+  await git`git init`;
+  await git`git -c user.name=test -c user.email=test@example.com commit --allow-empty -m start`;
   mkdirSync(join(directory, "node_modules"));
   symlinkSync(ROOT, join(directory, "node_modules", "cotal"));
   const env = {
@@ -51,6 +57,8 @@ async function createProject() {
     CLI: programFile("cli/main"),
     COTAL_STATE: plane.state,
     COTAL_SERVER: undefined,
+    // Each optional daemon takes a second to start.
+    COTAL_WITHOUT: needsAllDaemons ? "" : OPTIONAL_DAEMONS.join(","),
     NO_COLOR: "1",
     npm_config_update_notifier: "false",
   };
@@ -58,6 +66,8 @@ async function createProject() {
   function shell(script: string, cwd = directory) {
     const commands = script
       .replaceAll("cotal up", `cotal up --port ${plane.port}`)
+      // Never start a developer's real agent.
+      .replaceAll("cotal init", "cotal init --agent scripted")
       .replaceAll("npm start", `npm start -- --port ${plane.port}`);
     const child = execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${commands}`], {
       cwd,
@@ -93,12 +103,15 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
   const blocks = codeBlocks(page);
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
-  const { directory, plane, shell } = await createProject();
+  const { directory, plane, shell } = await createProject(
+    /cotal (?:init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
+  );
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
 
   const background: ReturnType<typeof shell>[] = [];
   let launcher: ReturnType<typeof shell> | undefined;
   let output = "";
+  let runId = "RUN";
 
   async function runScript(script: string): Promise<void> {
     if (script.startsWith("npm start")) {
@@ -110,19 +123,25 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
       background.push(program);
       return program.expectOutput("Ready");
     }
+    if (script.endsWith("# waits for your answer")) {
+      const run = shell(script);
+      await run.expectOutput("cotal run answer");
+      runId = String(/Started run (\S+)\./.exec(run.output())?.[1]);
+      return;
+    }
     if (launcher !== undefined && script.includes("cotal up")) {
       // The page shows a second way to start a space.
       await plane.json("down");
       await launcher.expectSuccess();
     }
-    const commands = shell(script);
+    const commands = shell(script.replaceAll(/\bRUN\b/g, runId));
     await commands.expectSuccess();
     output = commands.output();
   }
 
   function saveProgram(text: string): void {
-    const name = String(/^\/\/ (\S+\.mjs)\n/.exec(text)?.[1]);
-    expect(scripts.join("\n")).toContain(`node ${name}`);
+    const name = String(/^\/\/ (\S+\.m?js)\n/.exec(text)?.[1]);
+    expect(scripts.join("\n")).toContain(` ${name}`);
     writeFileSync(join(directory, name), text.replaceAll("127.0.0.1:4222", `127.0.0.1:${plane.port}`));
   }
 
@@ -131,6 +150,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
     else if (language === "js") saveProgram(text);
     else if (language === "text") expectLines(output, text);
     else if (language === "json") JSON.parse(text);
+    else if (language === "markdown") parsePersona(text, "example.md");
     else throw new Error(`cannot run a block of language "${language}"`);
   }
   for (const program of background) {
