@@ -60,6 +60,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/agent.ts")).registerLogs,
     },
     {
+      name: "attach",
+      summary: "Watch an agent and type to it",
+      load: async () => (await import("./commands/attach.ts")).registerAttach,
+    },
+    {
       name: "agent",
       summary: "Interrupt, pause, resume or restart an agent",
       load: async () => (await import("./commands/agent.ts")).registerAgent,
@@ -247,6 +252,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       name: "actor",
       summary: "Manage actors and their permissions",
       load: async () => (await import("./commands/actor.ts")).registerActor,
+    },
+    {
+      name: "handle",
+      summary: "Lend rights to another actor",
+      load: async () => (await import("./commands/handle.ts")).registerHandle,
     },
     {
       name: "mint",

@@ -3,12 +3,16 @@ import { agentsOf } from "../../shared/client/agents/agents.ts";
 import type { Agents } from "../../shared/client/agents/types.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { memberCredentials } from "../auth/identity.ts";
-import { withSession } from "../connection/session.ts";
+import { type CliSessionOptions, withSession } from "../connection/session.ts";
 import { Exit } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import type { Invocation } from "../program.ts";
 
 export async function withAgents<T>(invocation: Invocation<object>, run: (agents: Agents) => Promise<T>): Promise<T> {
+  return withSession(await agentSessionOptions(invocation), (session) => run(agentsOf(session)));
+}
+
+export async function agentSessionOptions(invocation: Invocation<object>): Promise<CliSessionOptions> {
   const { options, out } = invocation;
   const target = invocation.target();
   if (target.auth !== undefined && target.auth !== "user") {
@@ -19,7 +23,7 @@ export async function withAgents<T>(invocation: Invocation<object>, run: (agents
     );
   }
   const credentials = await memberCredentials(target, options, out);
-  return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(agentsOf(session)));
+  return { target, credentials, out, isLongRunning: false };
 }
 
 /** Warns about each manager that is missing from a listing, and returns the command's exit code. */

@@ -4,8 +4,7 @@ import type { ControlAction } from "../../shared/protocol/api/manager-shapes.ts"
 import { reportUnreachable, withAgents } from "../agents/connect.ts";
 import { agentItem, agentTable } from "../agents/format.ts";
 import { type Exit, wholeNumber } from "../exit.ts";
-import { indented } from "../output/text.ts";
-import { isoTimestamp } from "../output/time.ts";
+import { logLine } from "../agents/log-line.ts";
 import { type Invocation, handle } from "../program.ts";
 
 type PsOptions = { readonly all?: boolean; readonly allOwners?: boolean };
@@ -48,11 +47,7 @@ export function registerLogs(program: Command): void {
 function logs(invocation: Invocation<LogsOptions>, name = ""): Promise<void> {
   const { options, out } = invocation;
   return withAgents(invocation, async (agents) => {
-    for await (const { kind: type, ...entry } of agents.logs(name, options)) {
-      const prefix = `${new Date(entry.at).toTimeString().slice(0, 8)} ${type.padEnd(10)} `;
-      const item = { kind: "log", type, ...entry, at: isoTimestamp(entry.at) };
-      await out.write(item, indented(prefix + entry.text, prefix.length));
-    }
+    for await (const entry of agents.logs(name, options)) await out.write(...logLine(entry));
   });
 }
 

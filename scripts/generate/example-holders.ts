@@ -40,6 +40,15 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     ...holder("caller", "callercallercallercallerca"),
     session: { endpoint: "manager", sessionId: "sessionsessionsessionses", epoch: 3 },
   },
+  "session-server": {
+    ...holder("manager", "managermanagermanagermanag"),
+    session: { endpoint: "manager", sessionId: "sessionsessionsessionses", epoch: 3 },
+  },
+  "session-writer": holder("auth", "sessionsessionsessionsessi"),
+  "handle-holder": {
+    ...holder("borrower", "borrowerborrowerborrowerbo"),
+    commands: [{ endpoint: "com.example.echo", command: "say", capability: "com.example.echo", journal: false }],
+  },
   "transfer-writer": {
     ...holder("sender", "sendersendersendersenderse"),
     transferWriter: { instanceId: "managermanagermanagermanag", hex: "ab".repeat(32) },

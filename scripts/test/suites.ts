@@ -22,6 +22,8 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 
 /** Other tests that take too long for `npm test`. A quicker test must cover the same feature. */
 const SLOW = [
+  "test/broker/auth/handles.test.ts",
+  "test/e2e/attach.test.ts",
   "test/e2e/cli-goals.test.ts",
   "test/broker/bench/*.test.ts",
   "test/broker/broker/store-upgrade.test.ts",

@@ -13,6 +13,7 @@ import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
 import { FACE_SETTING, type PublicEntry, networks, publicEntries } from "./public-faces.ts";
+import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
 const RATE_NOTE = "Also the burst size. Counted per process and space.";
@@ -54,6 +55,13 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     default: 200,
     doc: "Maximum actors that one user can create by signing in.",
     example: "50",
+  }),
+  maxHandleDays: setting({
+    env: "COTAL_AUTH_MAX_HANDLE_DAYS",
+    schema: wholeNumber(1, 365),
+    default: DEFAULT_MAX_STURDY_DAYS,
+    doc: "Maximum lifetime of a capability handle, in days.",
+    example: "7",
   }),
   chatSlots: setting({
     env: "COTAL_AUTH_CHAT_SLOTS",

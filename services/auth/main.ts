@@ -33,6 +33,7 @@ await runService("auth", authConfig, (context) => {
         localManager: values.localManager,
       },
       chat: { slotsPerOwner: values.chatSlots, onSweep },
+      maxHandleDays: values.maxHandleDays,
       evidence: evidence(space),
       edge: { ...edge(space), onChat },
       onPlane: claim(space),

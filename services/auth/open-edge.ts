@@ -9,6 +9,7 @@ import { admitInstance } from "./edge/instance-admission.ts";
 import type { AuthKeys } from "./keys.ts";
 import { type FaceSettings, type FaceSource, type OpenFaces, openFaces } from "./open-faces.ts";
 import type { Chat } from "./plane/chat/chat.ts";
+import { admitDelegated } from "./delegation/admission.ts";
 
 export type EdgeSettings = FaceSettings & {
   /** Maximum concurrent callout requests. */
@@ -59,7 +60,7 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
     ...admission,
     nc: callout.nc,
     by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
-    admitInstance: (request) => admitInstance(request, admission),
+    admitInstance: (request) => admitDelegated(request, admission) ?? admitInstance(request, admission),
     maxInFlight: connects,
     onEvent: onCallout,
   });

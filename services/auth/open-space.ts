@@ -37,12 +37,16 @@ import { createChat } from "./plane/chat/chat.ts";
 import type { Claim } from "./plane/claim.ts";
 import { createForwardingHandlers } from "./plane/forwarding.ts";
 import { assertClocksAgree, loadConnectionLimits, waitForStores } from "./preconditions.ts";
+import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
+import { startDelegation } from "./delegation/commands.ts";
+import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 
 export type OpenSpaceOptions = HoldOptions & {
   readonly roles: { readonly edge: boolean; readonly plane: boolean };
   readonly plane: PlaneSettings;
   readonly chat: { readonly slotsPerOwner: number };
   readonly edge: EdgeSettings;
+  readonly maxHandleDays?: number;
 };
 
 export type AuthSpace = OpenedSpace & {
@@ -107,7 +111,15 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   if (roles.plane) {
     const managed = managedCommands(planeDeps, createRunDeps(source, planeDeps, keys), options.onResume);
     scope.onStop(managed.stop);
-    const handlers = authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret);
+    const handlers = {
+      ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
+      ...startDelegation(scope, {
+        ...planeDeps,
+        maxHandleSeconds: (options.maxHandleDays ?? DEFAULT_MAX_STURDY_DAYS) * 86_400,
+        sentinel: sentinelSigner(keys),
+        writeSession: sessionWriter(space, () => connectForTask("sessions", "session-writer", {})),
+      }),
+    };
     const recordIssued = issuedRecorder(scope, ledger);
     const deps = { scope, identity, store, ledger, daemonLedger, writer, scanners, chatDeps, handlers, recordIssued };
     claim = await holdPlane(options, deps);

@@ -7,6 +7,8 @@
 import { z } from "zod";
 import * as shape from "../../shared/protocol/api/manager-shapes.ts";
 import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
+import { AttachAnswer } from "../../shared/protocol/signed/attach-contract.ts";
+import { HandleHolder } from "../../shared/protocol/signed/handles.ts";
 
 export const WAIT_MS = 5000;
 
@@ -39,6 +41,7 @@ const OPERATIONS = {
     }),
     z.union([shape.TurnResult, shape.AskResult]).nullable(),
   ],
+  attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer],
   cancelTurn: [Turn, z.null()],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
   status: [z.null(), shape.ManagerInfo],

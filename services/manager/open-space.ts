@@ -43,6 +43,9 @@ import { createFleet } from "./routing/fleet.ts";
 import { orphanRepair } from "./routing/orphans.ts";
 import { type SharedState, sharedState } from "./shared-state.ts";
 import type { Telemetry } from "./telemetry.ts";
+import { attachHandlers } from "./attach/command.ts";
+import { sessionGrants } from "./attach/grants.ts";
+import { attachOperation } from "./attach/sessions.ts";
 
 const SAMPLE_MS = pollInterval(5000);
 const REPAIR_MS = pollInterval(40_000);
@@ -64,7 +67,7 @@ export async function openSpace(
   const routing = startHosting(scope, instance, sharedState(instance.store.nc, scope.space), settings, telemetry);
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Manager,
-    handlers: managerHandlers(routing),
+    handlers: { ...managerHandlers(routing), ...attachHandlers(routing) },
     lane: (command) => (command === "peer" ? "peers" : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,
   });
@@ -134,7 +137,9 @@ function startHosting(
     closing: closing.signal,
   };
   const agents = hostAgents(context);
-  const routing = { ...context, fleet: createFleet(context, hostOperations(context, agents), rail) };
+  const grants = sessionGrants(context, callOn(rail));
+  const attach = attachOperation(scope, instance.me.uid, agents, grants);
+  const routing = { ...context, fleet: createFleet(context, { ...hostOperations(context, agents), attach }, rail) };
   scope.onStop(() => {
     closing.abort(shuttingDownError());
     context.checkpoints.close();

@@ -11,7 +11,7 @@ import { spaceNames } from "../../shared/protocol/base/names.ts";
 import { type Caller, EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
 import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/protocol/ledger/agent-rows.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
-import { AclRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { AclRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { RegistrationStatus } from "../../shared/protocol/ledger/service-rows.ts";
 
 export type SharedRow<T> = {
@@ -32,6 +32,7 @@ export type SharedState = {
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping. */
   readonly managers: () => Promise<string[]>;
+  readonly epochOf: (caller: Caller) => Promise<number>;
   /** Returns `undefined` if the lifecycle has been retired. */
   readonly capabilitiesOf: (caller: Caller) => Promise<readonly string[] | undefined>;
 };
@@ -65,6 +66,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: () => readManagers(store, records),
+    epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
     capabilitiesOf: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
       return grant && (grant.capabilities ?? []);

@@ -6,6 +6,8 @@ import { FinalState } from "./host/agent-files.ts";
 export type Telemetry = {
   readonly sample: (agents: readonly AgentInfo[], capacity: number) => void;
   readonly spawned: (milliseconds: number) => void;
+  readonly detached: (reason: string) => void;
+  readonly outputDropped: (bytes: number) => void;
   readonly crashed: () => void;
   readonly ended: (state: FinalState) => void;
 };
@@ -27,6 +29,16 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     labels: bySpace,
     buckets: [0.25, 0.5, 1, 2, 5, 10, 30, 120],
   });
+  const detaches = counter({
+    name: `${prefix}attach_sessions_total`,
+    help: "Ended attach sessions, by reason.",
+    labels: ["space", "reason"],
+  });
+  const dropped = counter({
+    name: `${prefix}attach_dropped_bytes_total`,
+    help: "Terminal output that slow viewers missed.",
+    labels: bySpace,
+  });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
@@ -38,6 +50,8 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
         }
       },
       spawned: (milliseconds) => spawns.observe({ space }, milliseconds / 1000),
+      detached: (reason) => detaches.inc({ space, reason }),
+      outputDropped: (bytes) => dropped.inc({ space }, bytes),
       crashed: () => crashes.inc({ space }),
       ended: (state) => ends.inc({ space, state }),
     };

@@ -18,6 +18,7 @@ import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
 import { startStateWriter } from "./checkpoints/service.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./commands/anchors.ts";
+import { handleCheckHandlers } from "./commands/handle-check.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
 
@@ -48,6 +49,7 @@ export async function serveProvisioner(
     endpoint: record.endpoint,
     handlers: {
       ...provisionerHandlers(context, instanceId),
+      ...handleCheckHandlers(context),
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },

@@ -33,6 +33,7 @@ import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../client/checkpoints/checkpoints.ts";
 import { type Emit, createEmit } from "./events.ts";
 import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
+import { handleCheck } from "./handle-check.ts";
 
 export type HostedEndpoint = {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
@@ -142,6 +143,7 @@ async function registerAndServe(
         handlers: hosted.handlers,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
+        checkHandle: handleCheck(session.call, instanceId),
         view: trustedView({ call: session.call, endpoint, contract, ...faultHandler(hosted) }),
         ...(hosted.checkTarget === undefined ? {} : { checkTarget: hosted.checkTarget }),
         ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),

@@ -4,6 +4,8 @@ import type { HolderScope, Row } from "./row.ts";
 import { approvalRows } from "./state-profile.ts";
 import { runCallerRows } from "./run-grants.ts";
 import { agentLogRows, spawnerRows } from "./manager-grants.ts";
+import { Scope } from "../protocol/endpoint/views.ts";
+import { attachRows } from "./delegation-profiles.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
@@ -13,7 +15,8 @@ const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   // Starting and managing workflow runs.
   [CapabilityName.Run]: [runCallerRows],
   // Decisions and access that are reserved for people.
-  [CapabilityName.Approve]: [approvalRows, agentLogRows],
+  [CapabilityName.Approve]: [approvalRows, agentLogRows, attachRows],
+  [Scope.Admin]: [attachRows],
 };
 
 export function builtinCapabilityRows(scope: HolderScope, capabilities: readonly string[]): Row[] {

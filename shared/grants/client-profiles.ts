@@ -44,6 +44,7 @@ import {
 import { runOperatorRows } from "./run-grants.ts";
 import { ServingCommand } from "./serving-commands.ts";
 import { managerStatusRows } from "./manager-grants.ts";
+import { delegationOperatorRows, handleCallerRows } from "./delegation-profiles.ts";
 
 export type { HolderScope };
 
@@ -145,6 +146,7 @@ export function agentRows(scope: AgentScope): Row[] {
     ),
     ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
     ...goalReadRows(scope),
+    ...handleCallerRows(scope),
     ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
@@ -226,6 +228,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
     ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),
     ...runOperatorRows(scope),
+    ...delegationOperatorRows(scope),
     ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
     ...managerStatusRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),

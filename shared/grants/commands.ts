@@ -28,6 +28,9 @@ export const ProvisionerCommand = {
 } as const;
 export type ProvisionerCommand = (typeof ProvisionerCommand)[keyof typeof ProvisionerCommand];
 
+/** Served by the provisioner: verifies the handle in a request that an endpoint has received. */
+export const HANDLE_CHECK = "handle-check";
+
 /** Served by the auth service: actor management (§10) and ledger writes on behalf of other daemons. */
 export const AuthCommand = {
   ActorGrant: "actor-grant",
@@ -189,6 +192,7 @@ export const SERVE_COMMANDS: readonly string[] = [
   ProvisionerCommand.CallerView,
   StateCommand.Checkpoint,
   StateCommand.Record,
+  HANDLE_CHECK,
 ];
 
 /** Administrative commands. The provisioner serves them on a second connection. */

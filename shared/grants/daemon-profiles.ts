@@ -37,6 +37,7 @@ import {
   EVICTION_COMMANDS,
   DeliveryCommand,
   EDGE_COMMANDS,
+  HANDLE_CHECK,
   ProvisionerCommand,
   ReadCommand,
   RELOAD_COMMANDS,
@@ -46,6 +47,7 @@ import { executorRows, obligationDrainRows } from "./journal-profiles.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
 import { watchRows } from "./state-profile.ts";
+import { DELEGATION_COMMANDS, delegationRecordRows } from "./delegation-profiles.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
@@ -145,6 +147,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ...GENERAL_COMMANDS,
       ...Object.values(StateCommand),
       ...Object.values(AnchorCommand),
+      HANDLE_CHECK,
       DESCRIBE,
     ]),
     pub(front, sys.ownConnections, "§13.1 check whether an instance's predecessor is connected"),
@@ -273,7 +276,7 @@ const RECORD_FAMILIES = ["uid", "lifecycle", "frontier"] as const;
 export function authLedgerRows(scope: HolderScope): Row[] {
   const names = spaceNames(scope.space);
   const { bucket } = names;
-  // The sessions bucket lists two-way streams with endpoints. The auth service only reads it (§10).
+  // The sessions bucket lists two-way streams with endpoints. This connection only reads it (§10).
   const { auth, records, acl, sessions, issued, accepted } = bucket;
   const stores = [auth, records, acl, sessions, issued, accepted].map(bucketStream);
   const durables = [names.dm, names.dlv, names.task];
@@ -288,6 +291,7 @@ export function authLedgerRows(scope: HolderScope): Row[] {
     pub(store, sys.ownConnections, "check whether the claim holder is connected"),
     pub(store, sys.ping("STATSZ"), "check that every server answered"),
     ...AUTH_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "§10 and §13.1 ledger rows")),
+    ...delegationRecordRows(scope.space),
     ...RECORD_FAMILIES.map((family) =>
       pub(store, kvKey(bucket.records, `${family}.>`), "§13.1 reservation, head, frontier"),
     ),
@@ -325,7 +329,7 @@ export function authServerRows(scope: ServeScope): Row[] {
   const ep = endpointSubjects(scope.space);
   return [
     inbox(front, scope),
-    ...serveRows(scope, EndpointName.Auth, [...Object.values(AuthCommand), DESCRIBE]),
+    ...serveRows(scope, EndpointName.Auth, [...Object.values(AuthCommand), ...DELEGATION_COMMANDS, DESCRIBE]),
     pub(front, sys.ownConnections, "§13.1 check whether a retired lifecycle is still connected"),
     sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, scope.holder), "service record"),

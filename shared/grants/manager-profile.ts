@@ -12,6 +12,7 @@ import { agentIdentityRows } from "./identity-grants.ts";
 import { executorRows } from "./journal-profiles.ts";
 import { SPAWNER_COMMANDS } from "./manager-grants.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
+import { sessionOpenerRows } from "./delegation-profiles.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -21,9 +22,10 @@ export function supervisorRows(scope: ServeScope): Row[] {
   return [
     inbox(front, scope),
     sub(front, ep.replyGrant(holder), "§13.2 reply rail"),
-    ...serveRows(scope, EndpointName.Manager, [...SPAWNER_COMMANDS, "logs", "peer", DESCRIBE]),
+    ...serveRows(scope, EndpointName.Manager, [...SPAWNER_COMMANDS, "logs", "attach", "peer", DESCRIBE]),
     ...executorRows({ ...scope, endpoint: EndpointName.Manager }),
     ...agentIdentityRows(scope),
+    ...sessionOpenerRows(scope),
     pub(front, anyInstanceGrant(space, holder, EndpointName.Manager, "peer"), "forward to the manager of an agent"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, holder), "register this instance"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, holder), "§13.6 request approvals"),

@@ -62,6 +62,13 @@ import { stateWriterRows } from "./state-profile.ts";
 import { runJournalRows, runPrunerRows, workflowRows } from "./workflow-profiles.ts";
 import { type ApplicationScope, servingCallerRows, servingRows } from "./serving-profiles.ts";
 import { supervisorRows } from "./manager-profile.ts";
+import {
+  type HandleHolderScope,
+  type SessionServerScope,
+  handleHolderRows,
+  sessionServerRows,
+  sessionWriterRows,
+} from "./delegation-profiles.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -132,6 +139,8 @@ export const PROFILES = {
   deployer: view<HolderScope>("compares a manifest with the space, and applies it", deployerRows),
   "manager-caller": view<ManagerCallerScope>("calls one manager instance and nothing else", managerCallerRows),
   "session-caller": view<SessionCallerScope>("sends and receives in one session", sessionCallerRows),
+  "session-server": view<SessionServerScope>("serves one session", sessionServerRows),
+  "handle-holder": view<HandleHolderScope>("calls the commands that one capability handle lends", handleHolderRows),
   "transfer-writer": view<TransferWriterScope>("uploads one transcript for transfer", transferWriterRows),
   "dm-reader": view<HolderScope>("reads one direct-message inbox with its own durable and nothing else", dmReaderRows),
   service: built<ServiceScope>({
@@ -239,6 +248,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: stateWriterRows,
+  }),
+  "session-writer": built<HolderScope>({
+    summary: "lets the auth service open or close a session",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: sessionWriterRows,
   }),
   "store-upgrader": built<HolderScope>({
     summary: "upgrades an earlier version's ledger stream at startup",

@@ -16,7 +16,7 @@ export type RawRow =
 
 /** The buckets that the ledger writes (§13.1, §13.15). */
 export type LedgerBucket = "auth" | "records" | "acl" | "issued" | "accepted";
-/** `sessions` is read-only here, because the endpoint that serves a session writes it (§10). */
+/** `sessions` is read-only here, because it is written with a separate credential (§10). */
 export type ReadBucket = LedgerBucket | "sessions";
 
 /** The buckets that support consistent scans. */

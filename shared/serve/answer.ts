@@ -28,6 +28,9 @@ import { readRequest } from "../protocol/endpoint/read-envelope.ts";
 import type { Contract } from "../protocol/contract/contract.ts";
 import type { CallContext, Guard } from "./handlers.ts";
 import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
+import { withTimeout } from "../async/wait.ts";
+import { presentsHandle } from "../protocol/signed/handles.ts";
+import { artifactRefused } from "../protocol/signed/refusals.ts";
 
 /** An endpoint instance and the commands it serves. */
 export type Responder = {
@@ -42,6 +45,8 @@ export type Responder = {
   readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
   readonly checkTarget: (target: BodyTarget, caller: Caller) => Promise<void>;
+  /** Throws unless the capability handle in a request allows it. Without this, such requests are refused. */
+  readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
   readonly guard: Guard | undefined;
 };
 
@@ -71,6 +76,8 @@ export async function handleEndpointRequest(
     const contract = isDescribe ? DESCRIBE_CONTRACT : command?.contract;
     const checked = checkRequest(subject, parsed.request, contract, responder.self);
     if (!acquireSlot()) throw busy();
+    if (presentsHandle(parsed.request.auth))
+      await checkHandle(responder, subject, parsed.request.auth, parsed.request.deadlineMs);
     const data =
       command === undefined || isDescribe
         ? await describeEndpoint(responder, checked.caller)
@@ -79,6 +86,17 @@ export async function handleEndpointRequest(
   } catch (thrown) {
     return toResult(id, replyExpected, errorAtStage(toCotalError(thrown), progress.stage));
   }
+}
+
+async function checkHandle(
+  responder: Responder,
+  subject: EndpointRequestSubject,
+  handle: string,
+  deadlineMs = DEFAULT_DEADLINE_MS,
+): Promise<void> {
+  if (responder.checkHandle === undefined)
+    throw artifactRefused("not-lent", `${responder.endpoint} accepts no handles`);
+  await withTimeout(responder.checkHandle(subject, handle), deadlineMs, deadlinePassed);
 }
 
 /** Rejects an oversized request. The reply has no request id, because the body is not parsed. */

@@ -62,6 +62,7 @@ export type ServeOptions = {
   /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
   readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
   readonly guard?: Guard;
+  readonly checkHandle?: Responder["checkHandle"];
   /** Groups commands into lanes with separate concurrency limits. By default there is one lane. */
   readonly lane?: (command: string) => string;
   /** Maximum request size in bytes, including headers. By default only the broker's limit applies. */
@@ -93,6 +94,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     view: options.view ?? (() => Promise.resolve(undefined)),
     checkTarget: options.checkTarget ?? (() => Promise.resolve()),
     guard: options.guard,
+    checkHandle: options.checkHandle,
   };
   const subjects = endpointSubjects(space);
   const replyTo = subjects.replies(endpoint, responder.self);

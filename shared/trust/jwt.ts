@@ -39,6 +39,8 @@ export type MintRequest<Name extends BuiltProfile> = {
   /** Unix seconds; now, if not given. */
   readonly issued?: number;
   readonly limits: ConnectionLimits;
+  /** Replaces the holder in the broker's connection lists, so that the connection can be closed by itself. */
+  readonly listedAs?: Principal | undefined;
   /** Display name, shown in presence. */
   readonly name?: string;
   /** The grant's capabilities. They are stored as tags so that a renewal can request the same ones. */
@@ -80,7 +82,7 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
       sub: request.userKey,
       // The NATS JWT library's default. A broker in operator mode ignores it.
       aud: "NATS",
-      name: dotForm(holder.principal),
+      name: dotForm(request.listedAs ?? holder.principal),
       iat: request.issued ?? Math.floor(Date.now() / 1000),
       exp: request.expires,
       nats: {

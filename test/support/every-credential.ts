@@ -87,6 +87,12 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
       return daemon(profile, lab);
     case "manager-caller":
       return daemon(profile, { ...lab, managerInstanceId: MANAGER, capabilities: ["spawn"] });
+    case "handle-holder":
+      return daemon(profile, {
+        ...lab,
+        commands: [{ endpoint: ECHO, command: "say", capability: ECHO, journal: false }],
+      });
+    case "session-server":
     case "session-caller":
       return daemon(profile, { ...lab, session: { endpoint: "manager", sessionId: SESSION, epoch: EPOCH } });
     case "transfer-writer":
@@ -108,6 +114,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "history-purger":
     case "registrar":
     case "daemon-entrant":
+    case "session-writer":
     case "state-writer":
     case "credential-requester":
     case "store-upgrader":

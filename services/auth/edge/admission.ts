@@ -32,6 +32,8 @@ import type { SigningKey } from "../../../shared/trust/keys.ts";
 import type { Authority, BearerCheck } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
+import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
+import { sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
 
 export type AdmissionOptions = {
   readonly space: string;
@@ -152,6 +154,7 @@ async function mint(
       expires,
       limits: connection(),
       name: actor.name,
+      listedAs: act.view === View.SessionCaller ? connectionNameOf(sessionKey(act.session.sessionId)) : undefined,
     });
     return jwt;
   } catch (error) {

@@ -31,13 +31,14 @@ import { MAX_SENTINEL_BYTES } from "../../../shared/trust/sentinel.ts";
 import { type AdmissionOptions, type Verdict, denialOf } from "./admission.ts";
 import { denials } from "./denials.ts";
 
-type Options = AdmissionOptions & {
+export type KeyAdmissionOptions = AdmissionOptions & {
   readonly ledger: LedgerStore;
   /** The public key that signs sentinels now. */
   readonly sentinelSigner: string;
 };
 
-type Claimed = {
+export type Claimed = {
+  readonly profile: string;
   readonly owner: string;
   readonly instanceId: string;
   readonly userKey: string;
@@ -50,13 +51,13 @@ const SentinelClaims = z.object({
 });
 
 /** Returns `undefined` unless the client claims to be an instance and holds the key that it names. */
-export function admitInstance(request: CalloutRequest, options: Options): Promise<Verdict> | undefined {
+export function admitInstance(request: CalloutRequest, options: KeyAdmissionOptions): Promise<Verdict> | undefined {
   const claimed = claimedInstance(request);
   if (claimed === undefined) return undefined;
   return admit(request, options, claimed).catch((cause: unknown) => ({ kind: "deny", denial: denialOf(cause), cause }));
 }
 
-function claimedInstance({
+export function claimedInstance({
   options: { auth_token, jwt, sig },
   client: { nonce },
 }: CalloutRequest): Claimed | undefined {
@@ -70,16 +71,23 @@ function claimedInstance({
     claims.nats.tags.find((text) => text.startsWith(prefix))?.slice(prefix.length) ?? "";
   const instanceId = tag("uid:");
   if (!LIFECYCLE_UID.test(instanceId)) return undefined;
-  return { owner: tag("owner:"), instanceId, userKey: claims.sub, issuer: verified.issuer };
+  return { profile: tag("profile:"), owner: tag("owner:"), instanceId, userKey: claims.sub, issuer: verified.issuer };
 }
 
-async function admit(request: CalloutRequest, options: Options, claimed: Claimed): Promise<Verdict> {
-  const { space, front, limits, ledger, now } = options;
-  const startedAt = now();
-  const isGenuine = claimed.issuer === options.sentinelSigner;
-  const exceeded = isGenuine
+export function chargeAttempt(
+  request: CalloutRequest,
+  { limits, sentinelSigner }: KeyAdmissionOptions,
+  claimed: Claimed,
+) {
+  return claimed.issuer === sentinelSigner
     ? limits.chargePrincipal({ owner: claimed.owner, actor: claimed.userKey })
     : limits.chargeHost(request.client.host);
+}
+
+async function admit(request: CalloutRequest, options: KeyAdmissionOptions, claimed: Claimed): Promise<Verdict> {
+  const { space, front, ledger, now } = options;
+  const startedAt = now();
+  const exceeded = chargeAttempt(request, options, claimed);
   if (exceeded !== undefined) return { kind: "deny", denial: denials.limited(exceeded) };
   const login = await requireLogin(options, claimed);
   const issuer = { space, accountKey: front.account, signer: front.signer, limits: options.connection() };
@@ -108,7 +116,7 @@ async function admit(request: CalloutRequest, options: Options, claimed: Claimed
 }
 
 /** Throws unless the ledger allows this key to serve the instance now. */
-async function requireLogin({ ledger, authority, now }: Options, { instanceId, userKey }: Claimed) {
+async function requireLogin({ ledger, authority, now }: KeyAdmissionOptions, { instanceId, userKey }: Claimed) {
   const login = (await readLogin(ledger, instanceId))?.value;
   if (login?.userKey !== userKey) throw new CotalError(ErrorCode.Expired, "this key does not serve the instance");
   const [gate, credential, host] = await Promise.all([

@@ -22,8 +22,9 @@ import { enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
+import { DELEGATION_COMMANDS } from "../../../shared/grants/delegation-profiles.ts";
 
-const OWN_LANES = new Set([...AGENT_IDENTITY_COMMANDS, ...RUN_IDENTITY_COMMANDS]);
+const OWN_LANES = new Set([...AGENT_IDENTITY_COMMANDS, ...RUN_IDENTITY_COMMANDS, ...DELEGATION_COMMANDS]);
 
 /** Each of these commands has its own concurrency limit, so that a burst of spawns cannot block the operator. */
 export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");
@@ -66,7 +67,7 @@ export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (eve
 export type ManagedHandlers = ReturnType<typeof managedCommands>["handlers"];
 
 /** Returns a function that runs a daemon's requests, one at a time per key, and rejects any other caller. */
-function restrictTo(deps: PlaneDeps, daemon: EndpointName) {
+export function restrictTo(deps: PlaneDeps, daemon: EndpointName) {
   const enqueue = createKeyedTaskQueue();
   return async <T>({ principal: who }: Caller, key: string, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(who.owner) || who.actor !== daemon) {

@@ -38,6 +38,7 @@ import { listFrozenGates } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { disconnectExcessAgents, hostedInstances } from "./disconnect.ts";
+import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {
@@ -172,7 +173,8 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
 async function applyToAcl(deps: PlaneDeps, row: ActorRow): Promise<NarrowedAcl> {
   const { owner, actor, lifecycleUid: uid } = row;
   const revision = await narrowAcl(deps, row, uid);
-  const instances = row.capabilities.includes(SERVE_CAPABILITY) ? [] : await hostedInstances(deps, uid);
+  const hosted = row.capabilities.includes(SERVE_CAPABILITY) ? [] : await hostedInstances(deps, uid);
+  const instances = [...hosted, ...(await delegatedConnections(deps.ledger, uid))];
   return { principal: { owner, actor }, uid, revision, instances };
 }
 

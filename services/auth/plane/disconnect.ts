@@ -8,6 +8,7 @@ import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.t
 import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
+import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
 
 /**
  * Closes the holders' existing connections, and throws `unavailable` unless that is confirmed. Holders may reconnect
@@ -47,6 +48,8 @@ export async function disconnectExcessAgents({ ledger, endConnections }: PlaneDe
     const raw = await ledger.read("auth", key);
     const row = raw.kind === "value" ? ActorRow.safeParse(raw.value).data : undefined;
     if (row?.state !== "active" || row.kind !== "managed") return;
-    if ((await delegationViolation(ledger, row)) !== undefined) await endConnections({ owner, actor: row.actor });
+    if ((await delegationViolation(ledger, row)) === undefined) return;
+    const names = [{ owner, actor: row.actor }, ...(await delegatedConnections(ledger, row.lifecycleUid))];
+    await Promise.all(names.map((name) => endConnections(name)));
   });
 }

@@ -1,6 +1,6 @@
 /**
  * Creates and revokes issuances (recorded upper bounds on a lifecycle's permissions) and credentials obtained through
- * delegation handles (§13.15, §13.1). All writes of those rows go through here. No command or route calls it yet.
+ * delegation handles (§13.15, §13.1). No command or route calls it yet.
  *
  * Invariants
  * 1. Only the authority plane writes, and only for its own space. Any auth process can call `resolve`.

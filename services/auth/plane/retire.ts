@@ -24,6 +24,7 @@ import { type Principal, dotForm } from "../../../shared/protocol/base/principal
 import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 import { reopenAbandonedGate } from "./reconcile.ts";
+import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
 
 /**
  * Retirement needs a head, which a lifecycle that was never activated lacks. This creates one by starting an activation
@@ -57,12 +58,12 @@ export async function startActorRetirement(
   });
 }
 
-/** Closes the connections of a lifecycle whose gate is frozen, and of the instances it hosts. Reports what remains. */
+/** Closes the connections of a lifecycle whose gate is frozen, its instances, sessions and handles. Reports what remains. */
 export async function disconnectLifecycle(deps: PlaneDeps, who: Principal, uid: string): Promise<PrincipalConnections> {
   // `generation` counts how often the gate has opened. If it never has, no credential was issued.
   const gate = await readGate(deps.ledger, uid);
   if (gate?.value.generation === 0) return { kind: "none" };
-  const holders = [who, ...(await hostedInstances(deps, uid))];
+  const holders = [who, ...(await hostedInstances(deps, uid)), ...(await delegatedConnections(deps.ledger, uid))];
   const results = await Promise.all(holders.map((holder) => deps.evictAndVerify(holder)));
   return results.find(({ kind }) => kind !== "none") ?? { kind: "none" };
 }

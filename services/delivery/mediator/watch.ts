@@ -36,6 +36,10 @@ import { isStorable } from "../../../shared/protocol/records/storable.ts";
 import { endpointOwner, readRecord } from "../../../shared/serve/records.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
+import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
+import { isInSubtree } from "../../../shared/protocol/signed/handle-rights.ts";
 
 const PAGE_ENTRIES = 200;
 
@@ -91,10 +95,21 @@ async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, ar
   const held = row?.value.capabilities ?? [];
   if (held.some((capability) => sufficient.some((needed) => containsCapability(capability, needed)))) return;
   if (held.includes(SERVE_CAPABILITY) && (await endpointOwner(mediator, endpoint)) === principal.owner) return;
+  if (await isLent(mediator, { principal, uid }, args)) return;
   throw notExecuted(
     ErrorCode.PermissionDenied,
     `this actor may not watch these ${args.of} of ${endpoint}`,
     `ask the operator for the capability ${sufficient.join(" or ")}`,
+  );
+}
+
+/** Whether the caller has redeemed a handle for these records or events. */
+function isLent({ space, store }: Mediator, caller: Caller, args: WatchArgs): Promise<boolean> {
+  const tokens = args.of === "records" ? ["record", args.kind, args.id] : ["event", args.event];
+  const path = tokens.filter((token) => token !== undefined).join(".");
+  const ledger = brokerLedgerStore(store, createWriter({ nc: store }), space);
+  return hasBorrowed({ space, ledger, now: Date.now }, caller, ({ reads }) =>
+    reads.some(({ endpoint, subtree }) => endpoint === args.endpoint && isInSubtree(subtree, path)),
   );
 }
 

@@ -17,7 +17,7 @@ import { cancelTurn, runTurn } from "./turns.ts";
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
 
-export function hostOperations(context: HostContext, agents: HostedAgents): HostApi {
+export function hostOperations(context: HostContext, agents: HostedAgents): Omit<HostApi, "attach"> {
   const infos = (withEnded = false): AgentInfo[] => [
     ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
     ...agents.all().map((agent) => agent.info()),
@@ -59,7 +59,7 @@ function find(agents: HostedAgents, agentId: string): Found | null {
   return info === undefined ? null : { agentId, info };
 }
 
-function running(agents: HostedAgents, agentId: string): Agent {
+export function running(agents: HostedAgents, agentId: string): Agent {
   const agent = agents.get(agentId);
   return agent !== undefined && agent.record.end === undefined ? agent : throwEnded(agents, agentId);
 }
@@ -82,7 +82,7 @@ async function launch(agents: HostedAgents, goal: SpawnGoal): Promise<HostResult
   throw agentError("down", { code, message: reason, next: next ?? `read cotal logs ${ended.info.name}` });
 }
 
-async function readyRunner(agent: Agent): Promise<Runner> {
+export async function readyRunner(agent: Agent): Promise<Runner> {
   await agent.until(() => agent.readyRunner !== undefined, WAIT_MS);
   if (agent.readyRunner !== undefined) return agent.readyRunner;
   const { name, state } = agent.info();

@@ -25,7 +25,7 @@ export type Fleet = {
 };
 
 const REPLY_MS = 4000;
-const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membership", "despawn", "turn"];
+const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membership", "despawn", "turn", "attach"];
 
 export function createFleet({ executor, state, closing }: HostContext, local: HostApi, rail: Rail): Fleet {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);

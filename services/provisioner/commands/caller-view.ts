@@ -46,7 +46,7 @@ async function readCapabilities({ store, names }: Store, { owner, actor, uid }: 
 }
 
 /** Also used for an unregistered name, so that the error does not reveal which names exist. */
-function notOwner(endpoint: string): CotalError {
+export function notOwner(endpoint: string): CotalError {
   return new CotalError(ErrorCode.PermissionDenied, `you do not serve the endpoint ${endpoint} in this space`, {
     outcome: Outcome.NotExecuted,
     next: "register an instance of it first; the operator assigns a name with cotal endpoint assign",

@@ -22,6 +22,7 @@ import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
+import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
 
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
@@ -75,7 +76,15 @@ export async function authorize(
   const grant = await journal.readGrant(ledgerKey.acl(ref, ref.uid));
   // Daemons and workflow runs have no such row. Their profiles alone give them built-in commands.
   if (grant === undefined) return isCoreEndpoint(ref.endpoint) ? 0 : undefined;
-  return grant.capabilities.some((held) => containsCapability(held, capability)) ? grant.revision : undefined;
+  if (grant.capabilities.some((held) => containsCapability(held, capability))) return grant.revision;
+  const { space, ledger } = journal;
+  // The broker has already limited the holder of a handle to the lent commands.
+  const isLent =
+    ledger &&
+    (await hasBorrowed({ space, ledger, now: Date.now }, { principal: ref, uid: ref.uid }, ({ commands }) =>
+      commands.some((lent) => lent.journal && lent.capability === capability),
+    ));
+  return isLent ? grant.revision : undefined;
 }
 
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {

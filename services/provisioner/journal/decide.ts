@@ -26,6 +26,8 @@ import {
 import { bindSubject, decisionSubject, factSubject } from "../../../shared/protocol/journal/subjects.ts";
 import { type Journal, authorize, notify, rememberAcceptance } from "./context.ts";
 import { type Invalid, type Malformed, type Submission, type Valid, validate } from "./validate.ts";
+import { presentsHandle } from "../../../shared/protocol/signed/handles.ts";
+import { handleRefusal } from "./presented-handle.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
@@ -71,6 +73,8 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   if (revision === undefined) {
     return notExecuted(ErrorCode.PermissionDenied, `the caller does not have the capability ${capability}`);
   }
+  const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid, request.auth) : undefined;
+  if (refusal !== undefined) return refusal;
   const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });
   const maxBytes = (journal.store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
   if (data.length > SMALL_SUBMISSION_BYTES && Buffer.byteLength(JSON.stringify(fact)) > maxBytes) {

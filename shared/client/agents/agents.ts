@@ -90,7 +90,7 @@ function checked<T>(schema: z.ZodType<T>, args: T): T {
   throw badRequest(`invalid ${issue?.path.join(".") || "arguments"}: ${issue?.message}`);
 }
 
-function refOf(agent: AgentAddress): shape.AgentRef {
+export function refOf(agent: AgentAddress): shape.AgentRef {
   if (typeof agent !== "string") return checked(shape.AgentRef, agent);
   const dot = agent.indexOf(".");
   // The agent of the persona `code-reviewer` is named `code_reviewer`.

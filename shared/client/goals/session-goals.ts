@@ -78,7 +78,7 @@ function createActionResolver(call: Call) {
 }
 
 /** Builds the descriptor of the most recently registered instance. */
-async function describeFromRegistry(call: Call, fetch: FetchArtifact, endpoint: string) {
+export async function describeFromRegistry(call: Call, fetch: FetchArtifact, endpoint: string) {
   const instances = await readEndpoints(call, READ_TIMEOUT_MS, endpoint);
   const [latest] = instances.toSorted((a, b) => b.registrationRevision - a.registrationRevision);
   if (latest === undefined) return undefined;

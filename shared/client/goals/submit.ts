@@ -74,6 +74,7 @@ export function encodeSubmission(
     args,
     from: { id: dotForm(submitter), name },
     deadlineMs,
+    auth: options.auth,
     correlation: traceparent === undefined ? undefined : { traceparent },
   };
   let bytes: Uint8Array;

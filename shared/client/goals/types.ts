@@ -14,6 +14,8 @@ export type SubmitOptions = {
   readonly deadlineMs?: number | undefined;
   readonly target?: CallTarget | undefined;
   readonly traceparent?: string;
+  /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
+  readonly auth?: string;
 };
 
 /** Aborting `signal` stops the wait and throws its reason. The goal continues. */

@@ -25,7 +25,7 @@ import { type CallTarget, encodeTarget } from "./call-target.ts";
 import type { Rail } from "./rail.ts";
 import { type RailRequest, checkDeadline } from "./request.ts";
 import { readEndpoints, assertSameProtocol } from "./registry.ts";
-import { type DescribedEndpoint, type VerifiedCommand, createResolver } from "./resolve.ts";
+import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
 import { type RetryClock, mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
 
@@ -35,6 +35,8 @@ export type EndpointClientOptions = {
   readonly reads?: Call;
   /** Looks up a peer's presence record (§6). Returns `undefined` for an unknown peer. */
   readonly peer?: (target: Principal) => Promise<{ readonly protocolVersion?: string } | undefined>;
+  /** Replaces calling the endpoint's `describe`. */
+  readonly describe?: ResolverOptions["describe"];
   readonly validators?: Validators;
   readonly clock?: Partial<RetryClock>;
 };
@@ -46,6 +48,8 @@ export type CommandOptions = {
   readonly traceparent?: string;
   /** 1 to 64 letters, digits, `_` or `-`. The handler can use it to recognise a repeated call. Default: a new id. */
   readonly requestId?: string;
+  /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
+  readonly auth?: string;
   /** The actor that a targeted command applies to. */
   readonly target?: CallTarget;
   /** The id of the instance to call. By default, any instance may handle the call. */
@@ -113,6 +117,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       const response = await rail.ask({ address, args: undefined }, DEFAULT_DEADLINE_MS);
       return { data: resultOf(response).data, by: response.by };
     },
+    ...(options.describe && { describe: options.describe }),
   });
 
   const resolve = async (endpoint: string, command: string, leftMs: number): Promise<VerifiedCommand> =>
@@ -124,7 +129,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     resolved: VerifiedCommand,
     to: RouteTo,
     args: unknown,
-    { target, traceparent, bind, requestId }: CommandOptions,
+    { target, traceparent, bind, requestId, auth }: CommandOptions,
   ): Promise<RailRequest> => {
     const { command, input } = resolved;
     checkClass(endpoint, resolved);
@@ -143,6 +148,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       ...(addressed.body === undefined ? {} : { target: addressed.body }),
       ...(bind === undefined ? {} : { bind: bind === "described" ? resolved.by : bind }),
       ...(traceparent === undefined ? {} : { traceparent }),
+      ...(auth === undefined ? {} : { auth }),
       ...(requestId === undefined ? {} : { id: requestId }),
     };
   };

@@ -23,6 +23,7 @@ export type RailRequest = {
   /** Restricts the request to one instance at one epoch. */
   readonly bind?: Bind;
   readonly traceparent?: string;
+  readonly auth?: string;
   /** Replaces the generated request id. */
   readonly id?: string;
 };
@@ -53,6 +54,7 @@ export function encodeRequest(
     replyExpected: head.replyExpected,
     target,
     bind,
+    auth: request.auth,
     args,
     from: { id: dotForm(caller.principal), name },
     deadlineMs: head.deadlineMs,

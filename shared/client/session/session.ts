@@ -47,6 +47,7 @@ import { createDeliveryOutageCheck } from "../tasks/delivery-availability.ts";
 import type { Sent, Session, Waiting } from "./types.ts";
 import { shutDown } from "./shutdown.ts";
 import { openIdentity } from "../auth/user-identity.ts";
+import { rememberBroker } from "./broker-address.ts";
 
 /**
  * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.
@@ -78,6 +79,7 @@ export async function connect(options: SessionOptions): Promise<Session> {
   try {
     const built = buildSession({ connection, identity, limits, events, options, random, channels: target.channels });
     handleStatus = built.handleStatus;
+    rememberBroker(built.session, { servers: target.servers, ...(target.tls && { tls: target.tls }) });
     return built.session;
   } catch (thrown) {
     await connection.close();

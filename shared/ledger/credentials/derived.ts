@@ -27,6 +27,7 @@ import { rollBackCredential } from "./record.ts";
 import { readGate, readHead } from "../transitions.ts";
 import { readReservation } from "../lifecycle/reservation.ts";
 import { type LedgerStore, type Row, createOrRead, readRow } from "../store.ts";
+import { sessionKey } from "../../protocol/ledger/session-rows.ts";
 
 export type DerivedEntry = {
   readonly principal: Principal;
@@ -38,6 +39,8 @@ export type DerivedEntry = {
   readonly handles: readonly HandleSource[];
   /** Identifies the issuance that the credential belongs to. */
   readonly generation?: string;
+  /** Identifies the session that the credential belongs to. */
+  readonly sessionId?: string;
 };
 
 const MAX_ATTEMPTS = 8;
@@ -105,9 +108,10 @@ async function recordOnce(store: LedgerStore, entry: DerivedEntry, wrote: { row:
   await store.cas("auth", ledgerKey.gate(uid), gate.value, gate.revision);
 }
 
-function lineageOf({ handles, generation }: DerivedEntry): string[] {
+function lineageOf({ handles, generation, sessionId }: DerivedEntry): string[] {
   const chain = [
     ...handles.map(chainEntry.handle),
+    ...(sessionId === undefined ? [] : [sessionKey(sessionId)]),
     ...(generation === undefined ? [] : [chainEntry.issued(generation)]),
   ];
   return chain.length === 0 ? ["root"] : chain;

@@ -1,6 +1,6 @@
 /**
  * Rows for endpoint sessions: two-way message streams between a caller (`holder`) and an instance (`serving`) (§13.6).
- * They are unrelated to chat or SDK sessions, and the auth service can only read them.
+ * They are unrelated to chat or SDK sessions.
  *
  * The schema is strict: an unknown field means corruption. Only an `active` session grants access.
  */

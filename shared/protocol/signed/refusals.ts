@@ -16,6 +16,7 @@ const REASONS = {
   replayed: [Conflict, "ask its issuer for a new one"],
   "wrong-holder": [PermissionDenied, "ask its issuer for one of your own"],
   widened: [PermissionDenied, "name only rights that the issuer has"],
+  "not-lent": [PermissionDenied, "check what it allows with cotal handle show"],
   "too-deep": [PermissionDenied, "ask an earlier holder to lend to you directly"],
 } as const;
 /** Why a signed artifact was refused. */

@@ -43,9 +43,10 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.inst.*.*.${me}`, `cotal.${s}.svc.*.${me}`, `cotal.${s}.take.reviewer.${me}`),
         ...pub(`cotal.${s}.live.manager.${me}`, `cotal.${s}.live.delivery.${me}`, `$KV.cotal_presence_${s}.${me}`),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
+        ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
         ...calls(who, "space", "anchors"),
         ...callsOf("delivery", who, ...MEMBER_READS),
-        ...calls(who, "register", "caller-view", "checkpoint", "record"),
+        ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),
         ...callsOf(
           "delivery",

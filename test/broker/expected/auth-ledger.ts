@@ -25,6 +25,9 @@ export function authLedger(who: Who): Expected[] {
         ...read.flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`)),
         ...FAMILIES.flatMap((family) => pub(`$KV.cotal_auth_${s}.${family}.>`)),
         ...pub(`$KV.cotal_auth_${s}.plane`),
+        ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*"].flatMap((key) =>
+          pub(`$KV.cotal_records_${s}.${key}`),
+        ),
         ...["uid", "lifecycle", "frontier"].flatMap((family) => pub(`$KV.cotal_records_${s}.${family}.>`)),
         ...pub(`$KV.cotal_acl_${s}.>`, `$KV.cotal_accepted_${s}.accepted.v1.*`),
         ...ISSUED_FAMILIES.flatMap((family) => pub(`$KV.cotal_issued_${s}.${family}.>`)),

@@ -39,6 +39,13 @@ const COMMANDS = [
   "run-admit",
   "run-login",
   "run-retire",
+  "session-signer",
+  "session-open",
+  "session-close",
+  "handle-issue",
+  "handle-redeem",
+  "handle-revoke",
+  "handle-list",
   "describe",
 ];
 /** Commands forwarded to the plane holder. */

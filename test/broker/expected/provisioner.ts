@@ -27,6 +27,7 @@ const COMMANDS = [
   "checkpoint",
   "approvals",
   "anchors",
+  "handle-check",
   "anchor-add",
   "anchor-revoke",
   "record",

@@ -14,6 +14,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   endpoint: "assign",
   goal: "cancel list resume show",
   groups: "set show",
+  handle: "attenuate call issue list redeem revoke show",
   keys: "finish rotate",
   anchor: "add list revoke",
   limits: "set show",
@@ -26,7 +27,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   team: "check down up",
 };
 const OTHERS =
-  "despawn logs ps spawn " +
+  "attach despawn logs ps spawn " +
   "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
   "pending restore scatter send status submit tail trace up who whoami";

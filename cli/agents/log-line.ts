@@ -1,0 +1,10 @@
+/** Formats an entry of an agent's log as a JSON item and as text. */
+import type { LogEntry } from "../../shared/protocol/api/manager-shapes.ts";
+import type { Item } from "../output/output.ts";
+import { indented } from "../output/text.ts";
+import { isoTimestamp } from "../output/time.ts";
+
+export function logLine({ kind: type, ...entry }: LogEntry): [Item, string] {
+  const prefix = `${new Date(entry.at).toTimeString().slice(0, 8)} ${type.padEnd(10)} `;
+  return [{ kind: "log", type, ...entry, at: isoTimestamp(entry.at) }, indented(prefix + entry.text, prefix.length)];
+}

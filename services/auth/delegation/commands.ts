@@ -1,0 +1,95 @@
+/** Handlers of the commands for sessions and handles, and the sweep of sessions. Both need the authority plane. */
+import { pollInterval } from "../../../shared/async/timings.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import type { Log } from "../../../shared/daemon/log.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { DELEGATION_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
+import { fullIdOf, leafOf, parseChain } from "../../../shared/protocol/signed/handles.ts";
+import { MAX_SESSION_SECONDS } from "../../../shared/protocol/signed/sessions.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { createBuckets } from "../../../shared/serve/token-buckets.ts";
+import { restrictTo } from "../managed/commands.ts";
+import { assertHoldsPlane } from "../plane/dependencies.ts";
+import type { DelegationDeps } from "./dependencies.ts";
+import { issue, list, redeem, revoke } from "./handles.ts";
+import { closeSession, openSession, sweepSessions } from "./sessions.ts";
+import { certifyKey, createHandleKeys } from "./signers.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
+
+const SWEEP_MS = pollInterval(15_000);
+/** Per actor and command. Most of these commands write permanent rows. */
+const RATE = { burst: 120, perMinute: 60 };
+const MAX_RATE_KEYS = 10_000;
+
+export function startDelegation(scope: SpaceScope, deps: DelegationDeps): HandlerTable {
+  const { log } = scope;
+  void sweepUntilStopped(deps, log, stopSignal(scope));
+  const forManager = restrictTo(deps, EndpointName.Manager);
+  const keyFor = createHandleKeys(deps);
+  const admit = rateLimiter(deps);
+  return handlersOf(DELEGATION_CLUSTER, {
+    "session-signer": ({ publicKey }, { caller }) =>
+      forManager(caller, publicKey, () =>
+        certifyKey(deps, caller, publicKey, {
+          role: "sessions",
+          names: [EndpointName.Manager],
+          artifactSeconds: MAX_SESSION_SECONDS,
+        }),
+      ),
+    "session-open": async (args, { caller }) => {
+      await admit({ uid: args.grant.holder.lifecycleUid }, "open sessions");
+      // One at a time, because each rewrites the manager's gate.
+      return forManager(caller, caller.uid, () => openSession(deps, caller, args));
+    },
+    "session-close": async ({ sessionId }, { caller }) => {
+      await assertHoldsPlane(deps);
+      await closeSession(deps, caller, sessionId);
+      return {};
+    },
+    "handle-issue": async (args, { caller, from }) => {
+      await admit(caller, "issue handles");
+      const handle = await issue(deps, keyFor, caller, args);
+      log.info("Issued a handle", { id: fullIdOf(leafOf(parseChain(handle))), by: from, to: args.to });
+      return { handle };
+    },
+    "handle-redeem": async ({ handle, userKey }, { caller }) => {
+      await admit(caller, "redeem handles");
+      return { sentinel: await redeem(deps, caller, handle, userKey) };
+    },
+    "handle-revoke": async (args, { caller, from }) => {
+      await admit(caller, "revoke handles");
+      await revoke(deps, caller, args);
+      log.info("Revoked a handle", { id: args.id, by: from });
+      return {};
+    },
+    "handle-list": async (_args, { caller }) => {
+      await admit(caller, "list handles");
+      return { handles: await list(deps, caller) };
+    },
+  });
+}
+
+function rateLimiter(deps: DelegationDeps): (caller: Pick<Caller, "uid">, action: string) => Promise<void> {
+  const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
+  return ({ uid }, action) => {
+    const key = `${uid} ${action}`;
+    if (buckets.wait(key) > 0)
+      throw notExecuted(
+        ErrorCode.ResourceExhausted,
+        `an actor may ${action} ${RATE.perMinute} times a minute`,
+        "try again shortly",
+      );
+    buckets.take(key);
+    return assertHoldsPlane(deps);
+  };
+}
+
+async function sweepUntilStopped(deps: DelegationDeps, log: Log, stopping: AbortSignal): Promise<void> {
+  while (!stopping.aborted) {
+    const errors = deps.holdsPlane() ? await sweepSessions(deps).catch((thrown: unknown) => [thrown]) : [];
+    if (errors.length > 0 && !stopping.aborted)
+      log.warn("Could not close ended sessions; retrying later", { err: errors[0] });
+    await pause(SWEEP_MS, stopping);
+  }
+}

@@ -1,0 +1,50 @@
+/** What sessions and handles need from the auth service. */
+import type { Connection } from "../../../shared/broker/connection/connect.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { encodeJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import { type SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
+import { sentinelUser } from "../../../shared/trust/sentinel.ts";
+import type { AuthKeys } from "../keys.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+
+/** Marks a sentinel as that of a session or a redeemed handle. */
+export const DELEGATED_PROFILE = "delegated";
+
+export type DelegationDeps = PlaneDeps & {
+  readonly maxHandleSeconds: number;
+  /** Creates the row, or with `revision` updates it. Returns its new revision, or throws `conflict`. */
+  readonly writeSession: (row: SessionRow, revision?: number) => Promise<number>;
+  /** Signs a JWT that grants nothing, and tells the auth callout which credential row to check. */
+  readonly sentinel: (holder: Caller, userKey: string, expires: number) => string;
+};
+
+/** Each write has its own connection, because the one that admits clients must not write sessions (§10). */
+export function sessionWriter(space: string, connect: () => Promise<Connection>): DelegationDeps["writeSession"] {
+  const { sessions } = spaceNames(space).bucket;
+  return async (row, revision) => {
+    const connection = await connect();
+    try {
+      const writer = createWriter({ nc: connection.nc });
+      const message = [bucketStream(sessions), kvKey(sessions, sessionKey(row.sessionId)), encodeJson(row)] as const;
+      return await (revision === undefined ? writer.create(...message) : writer.cas(...message, revision));
+    } finally {
+      await connection.close();
+    }
+  };
+}
+
+export function sentinelSigner({ file, authSigner: signer }: AuthKeys): DelegationDeps["sentinel"] {
+  return ({ principal, uid }, userKey, expires) => {
+    const tags = [`profile:${DELEGATED_PROFILE}`, `owner:${principal.owner}`, `uid:${uid}`];
+    return sentinelUser({
+      account: file.auth,
+      signer,
+      userKey,
+      nowSeconds: Math.floor(Date.now() / 1000),
+      holder: { tags, expires },
+    });
+  };
+}

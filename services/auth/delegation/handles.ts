@@ -1,0 +1,232 @@
+/**
+ * Issues, redeems, revokes and lists capability handles (§13.6).
+ *
+ * Invariants
+ * 1. A new handle passes the same verification as a presented one before it is returned.
+ * 2. A redemption is indexed under every handle of its chain, and fenced by their gates (`credentials/derived.ts`).
+ * 3. A revocation returns only once the connections of all descendants are confirmed closed. It is safe to repeat.
+ */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { readAnchor } from "../../../shared/ledger/anchors.ts";
+import { recordDerivedCredential } from "../../../shared/ledger/credentials/derived.ts";
+import {
+  addDelegation,
+  connectionNameOf,
+  readDelegations,
+  removeDelegation,
+} from "../../../shared/ledger/delegations.ts";
+import { readChain } from "../../../shared/ledger/handles/access.ts";
+import { rightsOf, verifyChain } from "../../../shared/ledger/handles/verify.ts";
+import { revokeHandle } from "../../../shared/ledger/issuance/revoke.ts";
+import { createOrRead } from "../../../shared/ledger/store.ts";
+import { readHead } from "../../../shared/ledger/transitions.ts";
+import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { generateNonce, parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { chainEntry } from "../../../shared/protocol/ledger/source-rows.ts";
+import { type Anchor, Revocation } from "../../../shared/protocol/signed/anchors.ts";
+import type { IssueArgs, ListedHandle, RevokeArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
+import {
+  type Chain,
+  type Handle,
+  HandleRow,
+  MAX_LIVE_SECONDS,
+  callerOf,
+  fullIdOf,
+  leafOf,
+  parseChain,
+  sourceOf,
+} from "../../../shared/protocol/signed/handles.ts";
+import { artifactRefused } from "../../../shared/protocol/signed/refusals.ts";
+import { keyIdOf, signArtifact } from "../../../shared/trust/artifacts.ts";
+import { denied } from "../managed/delegator.ts";
+import { readActor } from "../plane/actor-reads.ts";
+import { retryLedgerConflicts } from "../plane/dependencies.ts";
+import { disconnectHolders } from "../plane/disconnect.ts";
+import type { DelegationDeps } from "./dependencies.ts";
+import { authorizeChain } from "./parties.ts";
+import type { HandleKeys } from "./signers.ts";
+
+const DEFAULT_TTL_SECONDS = 3600;
+const LIST_CONCURRENCY = 8;
+
+/** Returns the chain as text. */
+export async function issue(
+  deps: DelegationDeps,
+  keyFor: HandleKeys,
+  issuer: Caller,
+  args: IssueArgs,
+): Promise<string> {
+  const parents = args.parent === undefined ? undefined : parseChain(args.parent);
+  const [lender = issuer] = parents === undefined ? [] : (await verifyChain(deps, parents, issuer)).issuers;
+  const [withheld] = (await rightsOf(deps, lender, args.grants)).withheld;
+  if (withheld !== undefined) throw artifactRefused("widened", `cannot lend ${withheld}`);
+  const body = await unsignedHandle(deps, args, parents && leafOf(parents));
+  assertLifetime(deps, body);
+  const key = await keyFor(
+    issuer,
+    args.grants.map(({ endpoint }) => endpoint),
+  );
+  const text = JSON.stringify([
+    ...(parents ?? []),
+    signArtifact({ ...body, issuer: { keyId: keyIdOf(key.publicKey) } }, key),
+  ]);
+  const chain = parseChain(text);
+  const { issuers } = await authorizeChain(deps, chain, callerOf(body.holder));
+  if (body.sturdy) await store(deps, chain, issuers, [issuer]);
+  return text;
+}
+
+async function unsignedHandle(
+  deps: DelegationDeps,
+  args: IssueArgs,
+  parent: Handle | undefined,
+): Promise<Omit<Handle, "issuer" | "sig">> {
+  const { to, grants, ttlSeconds, live = parent?.sturdy === false } = args;
+  const who = parseDotForm(to);
+  const head = who && (await readHead(deps.ledger, who))?.value;
+  if (head?.state !== "active")
+    throw notExecuted(
+      ErrorCode.NotFound,
+      `${to} is not an active actor`,
+      "check the name; it must have connected once",
+    );
+  const iat = Math.max(Math.floor(deps.now() / 1000), parent?.nbf ?? parent?.iat ?? 0);
+  return {
+    v: 1,
+    id: generateNonce(deps.random),
+    space: deps.space,
+    holder: { id: to, lifecycleUid: head.lifecycleUid },
+    grants,
+    iat,
+    exp: ttlSeconds === undefined ? Math.min(iat + DEFAULT_TTL_SECONDS, parent?.exp ?? Infinity) : iat + ttlSeconds,
+    parentDigest: parent && canonicalDigest(parent),
+    sturdy: !live,
+    epoch: live ? head.processEpoch : undefined,
+  };
+}
+
+function assertLifetime(
+  { maxHandleSeconds }: DelegationDeps,
+  { iat, exp, sturdy }: Pick<Handle, "iat" | "exp" | "sturdy">,
+): void {
+  const max = sturdy ? maxHandleSeconds : MAX_LIVE_SECONDS;
+  if (exp - iat > max)
+    throw badRequest(
+      `a ${sturdy ? "" : "live "}handle may last at most ${max / 3600} hours`,
+      "choose a shorter lifetime",
+    );
+}
+
+/** Stores the chain, and adds it to the lists of `listedFor`. */
+async function store(
+  deps: DelegationDeps,
+  chain: Chain,
+  issuers: readonly Caller[],
+  listedFor: readonly Caller[],
+): Promise<void> {
+  const leaf = leafOf(chain);
+  const key = recordKey("handle", { ...leaf.issuer, id: leaf.id }, "spec");
+  const { value } = await createOrRead(deps.ledger, "records", key, HandleRow, { chain });
+  if (leafOf(value.chain).sig !== leaf.sig)
+    throw artifactRefused("replayed", `another handle has the id ${fullIdOf(leaf)}`);
+  const entry = {
+    source: chainEntry.handle(sourceOf(leaf)),
+    holder: leaf.holder.lifecycleUid,
+    issuers: issuers.map(({ uid }) => uid),
+    exp: leaf.exp,
+  };
+  for (const { uid } of listedFor) await retryLedgerConflicts(deps, () => addDelegation(deps.ledger, uid, entry));
+}
+
+/** Returns the sentinel with which `userKey` can connect. */
+export async function redeem(deps: DelegationDeps, holder: Caller, text: string, userKey: string): Promise<string> {
+  const chain = parseChain(text);
+  const { issuers } = await authorizeChain(deps, chain, holder);
+  for (const handle of chain) assertLifetime(deps, handle);
+  await store(deps, chain, issuers, [...issuers, holder]);
+  const { principal, uid } = holder;
+  const expires = leafOf(chain).exp;
+  await retryLedgerConflicts(deps, () =>
+    recordDerivedCredential(deps.ledger, {
+      principal,
+      uid,
+      credentialId: userKey,
+      expires,
+      handles: chain.map(sourceOf),
+    }),
+  );
+  return deps.sentinel(holder, userKey, expires);
+}
+
+export async function revoke(deps: DelegationDeps, caller: Caller, args: RevokeArgs): Promise<void> {
+  const { ledger } = deps;
+  const [keyId = "", id = ""] = args.id.split(".");
+  const handle = { kind: "handle", issuerKeyId: keyId, id } as const;
+  const source = chainEntry.handle(handle);
+  const chain = await readChain(ledger, source);
+  if (chain === undefined && args.live !== true) {
+    throw notExecuted(
+      ErrorCode.NotFound,
+      `there is no handle ${args.id}`,
+      "check the id; to revoke a live handle, pass the handle itself",
+    );
+  }
+  const anchors = await Promise.all(
+    (chain?.map(({ issuer }) => issuer.keyId) ?? [keyId]).map((each) => readAnchor(ledger, each)),
+  );
+  if (!(chain && leafOf(chain).holder.lifecycleUid === caller.uid)) await assertMayRevoke(deps, caller, anchors);
+  await createOrRead(ledger, "records", recordKey("handle", { keyId, id }, "status"), Revocation, {
+    revokedAt: Math.floor(deps.now() / 1000),
+  });
+  const credentials = await retryLedgerConflicts(deps, () => revokeHandle(ledger, handle));
+  const redeemed = [...new Set(credentials.flatMap(({ sourceChain }) => sourceChain.slice(-1)))];
+  await disconnectHolders(deps, redeemed.map(connectionNameOf));
+  for (const each of new Set([source, ...redeemed])) await unlist(deps, each);
+}
+
+/** Allows an issuer in the chain, a person of such an issuer's owner, and the operator. */
+async function assertMayRevoke(
+  deps: DelegationDeps,
+  { principal, uid }: Caller,
+  anchors: readonly (Anchor | undefined)[],
+): Promise<void> {
+  if (deps.isReservedOwner(principal.owner) || anchors.some((anchor) => anchor?.lifecycleUid === uid)) return;
+  const isOwner = anchors.some((anchor) => anchor?.owner.startsWith(`${principal.owner}.`));
+  if (isOwner && (await readActor(deps.ledger, principal))?.value.capabilities.includes(CapabilityName.Approve)) return;
+  throw denied("you neither issued nor hold this handle", "ask its issuer or the operator to revoke it");
+}
+
+async function unlist(deps: DelegationDeps, source: string): Promise<void> {
+  const chain = await readChain(deps.ledger, source);
+  const lender = chain && (await readAnchor(deps.ledger, chain[0].issuer.keyId))?.lifecycleUid;
+  if (chain === undefined || lender === undefined) return;
+  for (const uid of [lender, ...chain.map(({ holder }) => holder.lifecycleUid)]) {
+    await retryLedgerConflicts(deps, () => removeDelegation(deps.ledger, uid, source));
+  }
+}
+
+export async function list(deps: DelegationDeps, { uid }: Caller): Promise<ListedHandle[]> {
+  const handles = await mapConcurrent(await readDelegations(deps.ledger, uid), LIST_CONCURRENCY, async ({ source }) => {
+    const chain = await readChain(deps.ledger, source);
+    if (chain === undefined) return [];
+    const leaf = leafOf(chain);
+    const problem = await verifyChain(deps, chain, callerOf(leaf.holder)).then(
+      () => undefined,
+      (thrown: unknown) => toCotalError(thrown).message,
+    );
+    return [
+      {
+        id: fullIdOf(leaf),
+        holder: leaf.holder.id,
+        endpoints: leaf.grants.map(({ endpoint }) => endpoint),
+        exp: leaf.exp,
+        problem,
+      },
+    ];
+  });
+  return handles.flat();
+}

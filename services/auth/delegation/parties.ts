@@ -1,0 +1,43 @@
+/** Checks that everyone on whom a session or handle depends may still act. Runs on redemption and at every connect. */
+import { requireLiveHandle, requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
+import { type VerifiedChain, verifyChain } from "../../../shared/ledger/handles/verify.ts";
+import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { type Chain, sourceOf } from "../../../shared/protocol/signed/handles.ts";
+import { denied } from "../managed/delegator.ts";
+import { delegationViolation, readActor } from "../plane/actor-reads.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+
+async function assertMayAct(ledger: LedgerStore, { principal, uid }: Caller): Promise<void> {
+  const [row] = await Promise.all([readActor(ledger, principal), requireOpenGate(ledger, principal, uid)]);
+  const isGranted = row?.value.state === "active" && row.value.lifecycleUid === uid;
+  const problem = isGranted ? await delegationViolation(ledger, row.value) : "it has no grant of its own";
+  if (problem !== undefined) throw denied(`${dotForm(principal)} cannot lend or borrow rights: ${problem}`);
+}
+
+/** Adds to `verifyChain` the checks that need the auth bucket. */
+export async function authorizeChain(
+  deps: Pick<PlaneDeps, "space" | "ledger" | "now">,
+  chain: Chain,
+  holder: Caller,
+): Promise<VerifiedChain> {
+  const verified = await verifyChain(deps, chain, holder);
+  await Promise.all([
+    ...[holder, ...verified.issuers].map((party) => assertMayAct(deps.ledger, party)),
+    ...chain.map((handle) => requireLiveHandle(deps.ledger, sourceOf(handle))),
+  ]);
+  return verified;
+}
+
+export async function requireCredential(
+  ledger: LedgerStore,
+  uid: string,
+  credentialId: string,
+): Promise<CredentialRow> {
+  const row = (await readRow(ledger, "auth", ledgerKey.cred(uid, credentialId), CredentialRow))?.value;
+  if (row?.state === "active") return row;
+  throw notExecuted(ErrorCode.Expired, "the credential of this session or handle is revoked");
+}

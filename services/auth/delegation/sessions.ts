@@ -1,0 +1,198 @@
+/**
+ * Opens and closes sessions (§13.6).
+ *
+ * Invariants
+ * 1. Creating the session's row uses up its grant. The row becomes `active` by compare-and-set, after both credentials
+ *    are recorded, so an opening that races a close releases nothing.
+ * 2. A session stays in the list until both credentials are revoked and their connections are confirmed closed. The
+ *    sweep finishes what a crash has left.
+ */
+import { isCode, isConflict } from "../../../shared/broker/errors.ts";
+import { readAnchor } from "../../../shared/ledger/anchors.ts";
+import { recordDerivedCredential, requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
+import { revokeRow } from "../../../shared/ledger/credentials/family.ts";
+import {
+  type Delegation,
+  SESSION_LIST,
+  addDelegation,
+  connectionNameOf,
+  readDelegations,
+  removeDelegation,
+} from "../../../shared/ledger/delegations.ts";
+import { readRow } from "../../../shared/ledger/store.ts";
+import { readHead } from "../../../shared/ledger/transitions.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
+import type { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
+import { callerOf } from "../../../shared/protocol/signed/handles.ts";
+import { artifactRefused } from "../../../shared/protocol/signed/refusals.ts";
+import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
+import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/trust/artifacts.ts";
+import { denied } from "../managed/delegator.ts";
+import { retryLedgerConflicts } from "../plane/dependencies.ts";
+import { disconnectHolders } from "../plane/disconnect.ts";
+import { checkManager } from "../plane/managers.ts";
+import type { DelegationDeps } from "./dependencies.ts";
+import { requireCredential } from "./parties.ts";
+
+type FinalState = Exclude<SessionRow["state"], "issuing" | "active">;
+
+const readSession = ({ ledger }: DelegationDeps, key: string) => readRow(ledger, "sessions", key, SessionRow);
+const replayed = () => artifactRefused("replayed", "the session grant was already used");
+
+export async function openSession(
+  deps: DelegationDeps,
+  manager: Caller,
+  { grant, holderKey, servingKey }: SessionOpenArgs,
+): Promise<SessionOpenAnswer> {
+  const { ledger } = deps;
+  const { sessionId, endpoint, instanceId, epoch, exp } = grant;
+  const [holder, source] = [callerOf(grant.holder), sessionKey(sessionId)];
+  await verifyGrant(deps, grant);
+  if ((await readSession(deps, source)) !== undefined) throw replayed();
+  await assertPartiesCurrent(deps, grant, manager);
+  await retryLedgerConflicts(deps, () =>
+    addDelegation(ledger, SESSION_LIST, { source, holder: holder.uid, issuers: [manager.uid], exp }),
+  );
+  const row: SessionRow = {
+    sessionId,
+    endpoint,
+    serving: { instanceId, epoch },
+    holder: { ...holder.principal, lifecycleUid: holder.uid },
+    credentials: { holder: holderKey, serving: servingKey },
+    revoked: { holder: false, serving: false },
+    state: "issuing",
+    exp,
+    grantSig: grant.sig,
+  };
+  const revision = await deps.writeSession(row).catch((thrown: unknown) => {
+    throw isConflict(thrown) ? replayed() : thrown;
+  });
+  for (const [{ principal, uid }, credentialId] of [
+    [holder, holderKey],
+    [manager, servingKey],
+  ] as const) {
+    await retryLedgerConflicts(deps, () =>
+      recordDerivedCredential(ledger, { principal, uid, credentialId, expires: exp, handles: [], sessionId }),
+    );
+  }
+  await assertPartiesCurrent(deps, grant, manager);
+  await deps.writeSession({ ...row, state: "active" }, revision);
+  return { holder: deps.sentinel(holder, holderKey, exp), serving: deps.sentinel(manager, servingKey, exp) };
+}
+
+async function verifyGrant({ space, ledger, now }: DelegationDeps, grant: SessionGrant): Promise<void> {
+  const { keyId } = grant.issuer;
+  const [what, at] = ["the session grant", now() / 1000];
+  verifyArtifact(grant, await readAnchor(ledger, keyId), {
+    what,
+    space,
+    keyId,
+    role: "sessions",
+    names: [grant.endpoint],
+    at,
+  });
+  if (grant.exp <= at) throw artifactRefused("expired", `${what} has expired`);
+  if (grant.exp > at + MAX_SESSION_SECONDS + CLOCK_TOLERANCE_SECONDS)
+    throw artifactRefused("malformed", `${what} lasts over ${MAX_SESSION_SECONDS} seconds`);
+}
+
+async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, manager: Caller): Promise<void> {
+  const holder = callerOf(grant.holder);
+  await Promise.all([holder, manager].map(({ principal, uid }) => requireOpenGate(deps.ledger, principal, uid)));
+  if ((await readHead(deps.ledger, holder.principal))?.value.processEpoch !== grant.holder.epoch) {
+    throw artifactRefused("expired", "the session grant's holder has restarted");
+  }
+  if (await isServing(deps, holder.principal.owner, grant)) return;
+  throw notExecuted(ErrorCode.Unavailable, "the agent's manager is starting or has restarted", "try again shortly");
+}
+
+async function isServing(
+  deps: DelegationDeps,
+  owner: string,
+  { instanceId, epoch }: SessionRow["serving"],
+): Promise<boolean> {
+  const found = await checkManager(deps, owner, instanceId);
+  return found.ok && found.manager.epoch === epoch;
+}
+
+/** For either party or the operator. Does nothing if the session is unknown or closed. */
+export async function closeSession(deps: DelegationDeps, { principal, uid }: Caller, sessionId: string): Promise<void> {
+  const entry = (await readDelegations(deps.ledger, SESSION_LIST)).find(
+    ({ source }) => source === sessionKey(sessionId),
+  );
+  if (entry === undefined) return;
+  if (![entry.holder, ...entry.issuers].includes(uid) && !deps.isReservedOwner(principal.owner)) {
+    throw denied("the session belongs to someone else", "ask the operator to close it");
+  }
+  await finish(deps, entry, (await dueState(deps, entry)) ?? "closed");
+}
+
+/** Closes the sessions that have expired, lost a party, or were left half closed. Returns the errors. */
+export async function sweepSessions(deps: DelegationDeps): Promise<unknown[]> {
+  const sweep = async (entry: Delegation): Promise<void> => {
+    const state = await dueState(deps, entry);
+    if (state !== undefined) await finish(deps, entry, state);
+  };
+  const results = await Promise.allSettled((await readDelegations(deps.ledger, SESSION_LIST)).map(sweep));
+  return results.flatMap((result): unknown => (result.status === "rejected" ? result.reason : []));
+}
+
+/** The state in which the session must end, if it must. */
+async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalState | undefined> {
+  if (entry.exp * 1000 <= deps.now()) return "expired";
+  const row = (await readSession(deps, entry.source))?.value;
+  if (row === undefined || row.state === "issuing") return undefined;
+  if (row.state !== "active") return row.state;
+  const head = (await readHead(deps.ledger, row.holder))?.value;
+  if (head?.state !== "active" || head.lifecycleUid !== entry.holder) return "retired";
+  try {
+    await Promise.all(credentialsOf(entry, row).map(([uid, id]) => requireCredential(deps.ledger, uid, id)));
+  } catch (thrown) {
+    if (isCode(thrown, ErrorCode.Expired)) return "superseded";
+    throw thrown;
+  }
+  return (await isServing(deps, row.holder.owner, row.serving)) ? undefined : "superseded";
+}
+
+const credentialsOf = (
+  { holder, issuers }: Delegation,
+  { credentials }: SessionRow,
+): (readonly [uid: string, id: string])[] => [
+  [holder, credentials.holder],
+  ...issuers.map((uid) => [uid, credentials.serving] as const),
+];
+
+async function finish(deps: DelegationDeps, entry: Delegation, state: FinalState): Promise<void> {
+  const { ledger } = deps;
+  const { source } = entry;
+  const row = await updateSession(deps, source, (found) =>
+    found.state === "issuing" || found.state === "active" ? { ...found, state } : found,
+  );
+  // The row may be about to be created.
+  if (row === undefined && state !== "expired") return;
+  for (const [uid, id] of row === undefined ? [] : credentialsOf(entry, row)) {
+    const key = ledgerKey.cred(uid, id);
+    if ((await readRow(ledger, "auth", key, CredentialRow))?.value.sourceChain.includes(source))
+      await revokeRow(ledger, key, uid);
+  }
+  await disconnectHolders(deps, [connectionNameOf(source)]);
+  await updateSession(deps, source, (found) => ({ ...found, revoked: { holder: true, serving: true } }));
+  await retryLedgerConflicts(deps, () => removeDelegation(ledger, SESSION_LIST, source));
+}
+
+function updateSession(
+  deps: DelegationDeps,
+  key: string,
+  change: (row: SessionRow) => SessionRow,
+): Promise<SessionRow | undefined> {
+  return retryLedgerConflicts(deps, async () => {
+    const found = await readSession(deps, key);
+    if (found === undefined) return undefined;
+    const row = change(found.value);
+    if (row !== found.value) await deps.writeSession(row, found.revision);
+    return row;
+  });
+}

@@ -1,0 +1,58 @@
+/** Registers the keys that sign handles and session grants. Their private halves exist only in a process's memory. */
+import { LRUCache } from "lru-cache";
+import { addAnchor, readAnchor } from "../../../shared/ledger/anchors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import type { Anchor, AnchorRole } from "../../../shared/protocol/signed/anchors.ts";
+import { keyIdOf } from "../../../shared/trust/artifacts.ts";
+import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
+import type { DelegationDeps } from "./dependencies.ts";
+
+/** How long a key is used. Its anchor also covers the lifetime of the last artifact that it signs. */
+const SIGNING_SECONDS = 86_400;
+const MAX_CACHED_KEYS = 1000;
+
+type KeyUse = { readonly role: AnchorRole; readonly names: string[]; readonly artifactSeconds: number };
+
+export function certifyKey(
+  deps: DelegationDeps,
+  owner: Caller,
+  publicKey: string,
+  { role, names, artifactSeconds }: KeyUse,
+): Promise<Anchor> {
+  const validFrom = Math.floor(deps.now() / 1000);
+  return addAnchor(deps.ledger, {
+    keyId: keyIdOf(publicKey),
+    publicKey,
+    owner: dotForm(owner.principal),
+    lifecycleUid: owner.uid,
+    roles: [role],
+    scope: { [role]: names },
+    validFrom,
+    validTo: validFrom + SIGNING_SECONDS + artifactSeconds,
+  });
+}
+
+/** Returns a key with which the auth service signs an actor's handles for these endpoints. */
+export type HandleKeys = (issuer: Caller, endpoints: readonly string[]) => Promise<SigningKey>;
+
+export function createHandleKeys(deps: DelegationDeps): HandleKeys {
+  const keys = new LRUCache<string, SigningKey>({ max: MAX_CACHED_KEYS });
+  const artifactSeconds = deps.maxHandleSeconds;
+  const isUsable = async ({ publicKey }: SigningKey): Promise<boolean> => {
+    const anchor = await readAnchor(deps.ledger, keyIdOf(publicKey));
+    return (
+      anchor !== undefined && anchor.revokedAt === undefined && anchor.validTo > deps.now() / 1000 + artifactSeconds
+    );
+  };
+  return async (issuer, endpoints) => {
+    const names = [...new Set(endpoints)].toSorted();
+    const id = [issuer.uid, ...names].join(" ");
+    const cached = keys.get(id);
+    if (cached !== undefined && (await isUsable(cached))) return cached;
+    const key = newKey("user");
+    await certifyKey(deps, issuer, key.publicKey, { role: "handles", names, artifactSeconds });
+    keys.set(id, key);
+    return key;
+  };
+}

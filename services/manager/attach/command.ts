@@ -1,0 +1,31 @@
+/** The handler of `attach`. It allows the agent's owner with the capability `approve`, and admins. */
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
+import { Scope } from "../../../shared/protocol/endpoint/views.ts";
+import { ATTACH_CLUSTER } from "../../../shared/protocol/signed/attach-contract.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { type RoutingContext, locate } from "../routing/access.ts";
+
+export function attachHandlers(context: RoutingContext): HandlerTable {
+  return handlersOf(ATTACH_CLUSTER, {
+    attach: async ({ agent, userKey }, { caller, from }) => {
+      const { agentId, info } = await locate(context, caller, agent);
+      await assertMayAttach(context, caller, info.owner);
+      const answer = await context.fleet.call(info.manager, "attach", {
+        agentId,
+        userKey,
+        holder: { id: from, lifecycleUid: caller.uid },
+      });
+      // Narrowing a grant closes the sessions that exist by then. This catches one that was still opening.
+      await assertMayAttach(context, caller, info.owner);
+      return answer;
+    },
+  });
+}
+
+async function assertMayAttach({ state }: RoutingContext, caller: Caller, owner: string): Promise<void> {
+  const held = (await state.capabilitiesOf(caller)) ?? [];
+  if (held.includes(Scope.Admin) || (owner === caller.principal.owner && held.includes(CapabilityName.Approve))) return;
+  throw notExecuted(ErrorCode.PermissionDenied, "attaching needs the capability approve", "ask the operator for it");
+}

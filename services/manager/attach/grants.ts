@@ -1,0 +1,88 @@
+/** Signs session grants, and has the auth service redeem and close them. The signing key never leaves this process. */
+import { randomBytes } from "node:crypto";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import type { Call } from "../../../shared/client/rpc/caller.ts";
+import { retryTransient } from "../../../shared/client/rpc/transient.ts";
+import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
+import { EndpointName, endpointSubjects } from "../../../shared/protocol/endpoint/grammar.ts";
+import { Anchor } from "../../../shared/protocol/signed/anchors.ts";
+import {
+  DELEGATION_CLUSTER,
+  SessionOpenAnswer,
+  type SessionOpenArgs,
+} from "../../../shared/protocol/signed/delegation-contract.ts";
+import { type HandleHolder, callerOf } from "../../../shared/protocol/signed/handles.ts";
+import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
+import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
+import { signArtifact } from "../../../shared/trust/artifacts.ts";
+import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
+import type { HostContext } from "../host/context.ts";
+import { WINDOW_FRAMES } from "./relay.ts";
+
+export type SessionGrants = {
+  readonly sign: (holder: HandleHolder) => Promise<SessionGrant>;
+  readonly redeem: (args: SessionOpenArgs) => Promise<SessionOpenAnswer>;
+  /** Never rejects. If it fails, the auth service closes the session when it expires or this manager stops. */
+  readonly close: (grant: SessionGrant) => Promise<void>;
+};
+
+const CLOSE_RETRY_MS = 300_000;
+
+export function sessionGrants(context: HostContext, call: Call): SessionGrants {
+  const { state, closing, log } = context;
+  addBuiltinEndpoint(EndpointName.Auth, DELEGATION_CLUSTER);
+  const request = async (command: string, args: object): Promise<unknown> =>
+    (await call(EndpointName.Auth, command, args)).data;
+  let signer: { readonly key: SigningKey; readonly anchor: Anchor } | undefined;
+  return {
+    sign: async (holder) => {
+      const body = unsignedGrant(context, { ...holder, epoch: await state.epochOf(callerOf(holder)) });
+      if (signer === undefined || signer.anchor.validTo < body.exp) {
+        const key = newKey("user");
+        signer = { key, anchor: Anchor.parse(await request("session-signer", { publicKey: key.publicKey })) };
+      }
+      return signArtifact({ ...body, issuer: { keyId: signer.anchor.keyId } }, signer.key);
+    },
+    redeem: async (args) => {
+      try {
+        return SessionOpenAnswer.parse(await request("session-open", args));
+      } catch (thrown) {
+        // The operator may have revoked the key.
+        if (refusalReason(thrown) !== undefined) signer = undefined;
+        throw thrown;
+      }
+    },
+    close: async ({ sessionId }) => {
+      await retryTransient(() => request("session-close", { sessionId }), closing, CLOSE_RETRY_MS).catch(
+        (err: unknown) => {
+          if (!closing.aborted) log.warn("Could not close a session; it will expire instead", { sessionId, err });
+        },
+      );
+    },
+  };
+}
+
+function unsignedGrant(
+  { space, executor }: HostContext,
+  holder: SessionGrant["holder"],
+): Omit<SessionGrant, "issuer" | "sig"> {
+  const { instanceId, processEpoch: epoch } = executor;
+  const endpoint = EndpointName.Manager;
+  const sessionId = generateLifecycleUid(randomBytes);
+  const subject = (side: "in" | "out"): string => endpointSubjects(space).session(endpoint, sessionId, epoch, side);
+  const iat = Math.floor(Date.now() / 1000);
+  const subjects = { in: subject("in"), out: subject("out") };
+  return {
+    v: 1,
+    space,
+    sessionId,
+    endpoint,
+    instanceId,
+    epoch,
+    holder,
+    subjects,
+    window: WINDOW_FRAMES,
+    iat,
+    exp: iat + MAX_SESSION_SECONDS,
+  };
+}

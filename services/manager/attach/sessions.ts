@@ -1,0 +1,76 @@
+/** Serves the sessions of viewers who attach to this manager's agents. Each session has its own connection. */
+import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
+import { FrameStream } from "../../../shared/client/streams/frame-stream.ts";
+import { type SessionGrant, ViewerFrame } from "../../../shared/protocol/signed/sessions.ts";
+import type { SpaceScope } from "../../../shared/service/scope.ts";
+import { newKey } from "../../../shared/trust/keys.ts";
+import type { HostApi } from "../host-api.ts";
+import type { Agent } from "../host/agent.ts";
+import type { HostedAgents } from "../host/agents.ts";
+import { readyRunner, running } from "../host/operations.ts";
+import type { SessionGrants } from "./grants.ts";
+import { type Relay, runRelay } from "./relay.ts";
+
+/** A session ends this long before its credentials do, so that the viewer can be told why. */
+const EXPIRY_MARGIN_MS = 10_000;
+
+/** `uid` is the manager's lifecycle. */
+export function attachOperation(
+  scope: SpaceScope,
+  uid: string,
+  agents: HostedAgents,
+  grants: SessionGrants,
+): HostApi["attach"] {
+  const streams = new Set<Relay["stream"]>();
+  scope.onClose(() => Promise.all([...streams].map(({ closed }) => closed)));
+  return async ({ agentId, holder, userKey }) => {
+    const agent = running(agents, agentId);
+    const runner = await readyRunner(agent);
+    const [grant, key] = [await grants.sign(holder), newKey("user")];
+    try {
+      const sentinels = await grants.redeem({ grant, holderKey: userKey, servingKey: key.publicKey });
+      const connection = await scope.connectForTask("attach", delegatedLogin(uid, key, sentinels.serving), {
+        kind: "single",
+        attempts: 3,
+        denials: 3,
+      });
+      const { subjects, window } = grant;
+      const stream: Relay["stream"] = new FrameStream({
+        connection,
+        window,
+        sendOn: subjects.out,
+        receiveOn: subjects.in,
+        incoming: ViewerFrame,
+      });
+      streams.add(stream);
+      void serve(agent, grant, { stream, runner }).then(() => {
+        streams.delete(stream);
+        return grants.close(grant);
+      });
+      return { agent: agent.info(), grant, sentinel: sentinels.holder };
+    } catch (thrown) {
+      void grants.close(grant);
+      throw thrown;
+    }
+  };
+}
+
+async function serve(
+  agent: Agent,
+  grant: SessionGrant,
+  { stream, runner }: Pick<Relay, "stream" | "runner">,
+): Promise<void> {
+  const { closing, log, telemetry } = agent.context;
+  const fields = { agent: agent.record.name, by: grant.holder.id, sessionId: grant.sessionId };
+  log.info("A viewer attached", fields);
+  const expiry = setTimeout(() => stream.end("expired"), grant.exp * 1000 - Date.now() - EXPIRY_MARGIN_MS);
+  if (closing.aborted) stream.end("manager-restart");
+  closing.addEventListener("abort", () => stream.end("manager-restart"), { signal: stream.signal });
+  const onRunnerGone = (): void =>
+    stream.end(agent.record.end === undefined || agent.record.end.by === "manager" ? "process-exit" : "target-despawn");
+  void runRelay({ stream, runner, from: grant.holder.id, onDropped: telemetry.outputDropped, onRunnerGone });
+  const reason = await stream.closed;
+  clearTimeout(expiry);
+  telemetry.detached(reason);
+  log.info("A viewer detached", { ...fields, reason });
+}

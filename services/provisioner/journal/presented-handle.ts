@@ -1,0 +1,26 @@
+/** Checks the capability handle in a submission's `auth` field. */
+import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
+import { checkPresented } from "../../../shared/ledger/handles/access.ts";
+import { type CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { presentedOn } from "../../../shared/protocol/signed/delegation-contract.ts";
+import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
+import type { Journal } from "./context.ts";
+import type { Valid } from "./validate.ts";
+
+/** Throws if the ledger cannot be read, so that the submission is tried again instead of being rejected for good. */
+export async function handleRefusal(
+  { space, store, writer }: Journal,
+  { address }: Valid,
+  handle: string,
+): Promise<CotalError | undefined> {
+  try {
+    await checkPresented(
+      { space, ledger: brokerLedgerStore(store, writer, space), now: Date.now },
+      presentedOn(address, handle),
+    );
+    return undefined;
+  } catch (thrown) {
+    if (refusalReason(thrown) === undefined) throw thrown;
+    return toCotalError(thrown);
+  }
+}

@@ -1,0 +1,33 @@
+/** Remembers where each session connected, for features that open a second connection with other permissions. */
+import type { ConnectOptions } from "../../broker/connection/connection.ts";
+import { inboxPrefix } from "../../protocol/base/broker-subjects.ts";
+import { badRequest } from "../../protocol/base/errors.ts";
+import type { SigningKey } from "../../trust/keys.ts";
+import type { Session } from "./types.ts";
+
+type BrokerAddress = Pick<ConnectOptions, "servers" | "tls">;
+
+const addresses = new WeakMap<Session["me"], BrokerAddress>();
+
+export function rememberBroker({ me }: Session, address: BrokerAddress): void {
+  addresses.set(me, address);
+}
+
+export function brokerOf({ me }: Pick<Session, "me">): BrokerAddress {
+  const address = addresses.get(me);
+  if (address === undefined) throw badRequest("this is not a session", "pass the result of connect");
+  return address;
+}
+
+/** Logs in with a key for which a session grant or handle was redeemed. */
+export function delegatedLogin(
+  uid: string,
+  key: SigningKey,
+  sentinel: string,
+): Pick<ConnectOptions, "name" | "inboxPrefix" | "authenticator"> {
+  return {
+    name: "delegated",
+    inboxPrefix: inboxPrefix(uid, key.publicKey),
+    authenticator: { jwt: () => sentinel, sign: key.sign },
+  };
+}

@@ -1,0 +1,80 @@
+/** The connection of a redeemed handle. It can send only what was lent, so lookups use the holder's own session. */
+import { randomBytes } from "node:crypto";
+import { openConnection } from "../../broker/connection/connect.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
+import { DESCRIBE } from "../../protocol/endpoint/names.ts";
+import type { HandleGrant } from "../../protocol/signed/handles.ts";
+import { createSessionGoals, describeFromRegistry } from "../goals/session-goals.ts";
+import { createArtifacts } from "../rpc/artifacts.ts";
+import type { Call } from "../rpc/caller.ts";
+import { type CommandOptions, type EndpointClient, createEndpointClient } from "../rpc/endpoint-client.ts";
+import { createRail } from "../rpc/rail.ts";
+import { brokerOf, type delegatedLogin } from "../session/broker-address.ts";
+import { watchDenials } from "../session/denials.ts";
+import type { Session } from "../session/types.ts";
+
+/** Calls and submits with a handle's rights. The endpoint sees the holder as the caller. */
+export type RedeemedHandle = Pick<EndpointClient, "call" | "cast" | "resolve"> &
+  Pick<Session, "submit" | "goals"> & {
+    /** Resolves with an error once the handle is revoked or has expired. */
+    readonly closed: Promise<CotalError | undefined>;
+    readonly close: () => Promise<void>;
+  };
+
+const READ_TIMEOUT_MS = 10_000;
+
+export async function connectWithHandle(
+  session: Session,
+  login: ReturnType<typeof delegatedLogin>,
+  grants: readonly HandleGrant[],
+): Promise<RedeemedHandle> {
+  const { space, principal, uid, name } = session.me;
+  const connection = await openConnection({
+    ...brokerOf(session),
+    ...login,
+    reconnect: { kind: "bounded", attempts: 30, denials: 3, capMs: 2000 },
+  });
+  const { nc, inboxPrefix, closed, close } = connection;
+  closeWith(session, connection);
+  const caller = { principal, uid };
+  const rail = createRail({ nc, space, caller, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+  const reads = describingFromRegistry(session.call);
+  const describe = (endpoint: string) => reads(endpoint, DESCRIBE, undefined).then(({ data, ...by }) => ({ data, by }));
+  const endpoints = createEndpointClient({ rail, reads, describe });
+  const goals = createSessionGoals({ nc, rail, caller, name }, reads);
+  const pinned = (endpoint: string, command: string): CommandOptions => {
+    const instance = grants.find(
+      (grant) => grant.endpoint === endpoint && grant.commands.some((each) => each.name === command),
+    )?.instanceId;
+    return instance === undefined ? {} : { instance };
+  };
+  return {
+    call: (endpoint, command, args, options) =>
+      endpoints.call(endpoint, command, args, { ...pinned(endpoint, command), ...options }),
+    cast: (endpoint, command, args, options) =>
+      endpoints.cast(endpoint, command, args, { ...pinned(endpoint, command), ...options }),
+    resolve: endpoints.resolve,
+    submit: goals.submit,
+    goals,
+    closed,
+    close,
+  };
+}
+
+/** Drops its reference to a closed connection, since the session may live much longer. */
+function closeWith(session: Session, connection: Pick<RedeemedHandle, "close" | "closed">): void {
+  let close: RedeemedHandle["close"] | undefined = connection.close;
+  void connection.closed.then(() => (close = undefined));
+  void session.closed.then(() => close?.());
+}
+
+/** An endpoint's own `describe` would omit the lent commands, because the holder has no capability for them. */
+function describingFromRegistry(call: Call): Call {
+  const fetch = createArtifacts({ call, deadlineMs: READ_TIMEOUT_MS });
+  return async (endpoint, command, ...rest) => {
+    if (command !== DESCRIBE) return call(endpoint, command, ...rest);
+    const described = await describeFromRegistry(call, fetch, endpoint);
+    if (described !== undefined) return { data: described.data, ...described.by };
+    throw notExecuted(ErrorCode.Unavailable, `${endpoint} has no registered instance`, "see cotal endpoints");
+  };
+}

@@ -1,0 +1,18 @@
+/** Contract of the manager command that opens a session with an agent. */
+import { z } from "zod";
+import { AgentInfo, AgentRef } from "../api/manager-shapes.ts";
+import { USER_NKEY } from "../base/grammar.ts";
+import { defineCluster } from "../contract/declare.ts";
+import { SessionGrant } from "./sessions.ts";
+
+/** The grant is already redeemed. Connect with `sentinel` and the key, or present the grant at the token exchange. */
+export const AttachAnswer = z.object({ agent: AgentInfo, grant: SessionGrant, sentinel: z.string() });
+export type AttachAnswer = z.infer<typeof AttachAnswer>;
+
+const AttachArgs = z.strictObject({ agent: AgentRef, userKey: z.string().regex(USER_NKEY) });
+
+export const ATTACH_CLUSTER = defineCluster({
+  urn: "ai.cotal.attach.v1",
+  revision: 1,
+  commands: [{ name: "attach", class: "ephemeral", effect: "write", input: AttachArgs, output: AttachAnswer }],
+});
