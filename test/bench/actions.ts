@@ -12,7 +12,7 @@ import { ask, endChild } from "./child.ts";
 import { type Metric, type Report, benchLine, median } from "./line.ts";
 import { inTurn } from "./rounds.ts";
 
-const SIZES = { rounds: 5, decisions: 2000, sequential: 150, stored: 3000 };
+const SIZES = { rounds: 5, decisions: 2000, sequential: 150, stored: 2000 };
 const IN_FLIGHT = 64;
 const ARGS = { text: "x".repeat(128) };
 
@@ -66,7 +66,7 @@ async function measure(
       latency(sequential, side.finish),
     );
   };
-  for (const side of [ours, bare]) await rate(stored, side.finish);
+  for (const side of [ours, bare]) await rate(stored, side.finish).then(() => rate(2 * decisions, side.decide));
   await compareBoth("");
   // These rounds bring the finished goals to ten times their number.
   await compare({ metric: "result_rate", unit: "1/s" }, (side) => rate((9 * stored) / (rounds + 1), side.finish));

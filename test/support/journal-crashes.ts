@@ -39,7 +39,7 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
     const cancel = () =>
       goal.cancel({ mode: "terminate" }).then(Boolean, (error: CotalError) => error.code === "failed-precondition");
     if (state === "cancelled") await until("it is cancelled", async () => (await waitAtMost(cancel(), 2000)) === true);
-    expect((await goal.outcome()).state, id).toBe(state);
+    expect(await goal.outcome()).toMatchObject({ id, state });
     const ref = refOf(erin.minted, endpoint, id);
     const row = async (key: string) => (await readJson(store, bucket.records, key))?.value;
     const obligation = obligationKey.of({ ...ref, target: target.lifecycleUid });

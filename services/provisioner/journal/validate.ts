@@ -1,4 +1,5 @@
 /** The checks of a submission that need no I/O (§13.4). */
+import { LRUCache } from "lru-cache";
 import type { PulledMessage } from "../../../shared/broker/consumers/drain.ts";
 import { MAX_DEPTH } from "../../../shared/protocol/base/canonical.ts";
 import {
@@ -47,9 +48,15 @@ export type Malformed = { readonly kind: "malformed"; readonly address?: Address
 /** For a command that is unknown or not of the journal class. Its submission is parsed only to reject it. */
 const FALLBACK_CEILING = { maxBytes: 256 * 1024, maxDepth: MAX_DEPTH, maxItems: 100_000 };
 
+/** A caller submits on the same subject each time. */
+const addresses = new LRUCache<string, { readonly address: PlaneAddress | undefined }>({
+  max: 1024,
+  memoMethod: (subject) => ({ address: parsePlaneSubject(subject) }),
+});
+
 /** Never throws. */
 export function validate(submission: Submission, commands: readonly RegisteredCommand[]): Valid | Invalid | Malformed {
-  const address = parsePlaneSubject(submission.subject);
+  const { address } = addresses.memo(submission.subject);
   if (address?.plane !== "epj") return { kind: "malformed", error: badRequest("the subject is malformed") };
   const { endpoint, owner, actor, uid } = address;
   const versions = commands.filter(({ document }) => document.name === address.command);

@@ -19,7 +19,7 @@ export type GoalDeps = {
   readonly read: (args: GoalArgs, deadlineMs?: number) => Promise<GoalAnswer>;
 };
 
-export const POLL = { baseMs: 400, capMs: 5000, jitter: 0.25 };
+export const POLL = { baseMs: 400, capMs: 5000 };
 
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.Unavailable,

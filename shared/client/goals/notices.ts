@@ -43,7 +43,7 @@ export function subscribeToNotices(nc: NatsConnection, space: string, submitter:
   void nc.closed().then(() => listeners.forEach((group) => group.forEach((listener) => listener())));
 
   return (endpoint, id) => {
-    const subject = noticeSubject(space, { ...submitter, endpoint, id });
+    const subject = noticeSubject(space, { endpoint, id, ...submitter });
     let latest = recent.get(subject);
     let hasChanged = latest !== undefined;
     let resume: (() => void) | undefined;

@@ -19,7 +19,7 @@ import { planeSubject } from "../../protocol/endpoint/planes.ts";
 import { fingerprintOf } from "../../protocol/journal/fingerprint.ts";
 import { MAX_GOAL_BYTES } from "../../protocol/journal/goal.ts";
 import { DEFAULT_CEILING } from "../../protocol/contract/declare.ts";
-import { parseStrictJson } from "../../protocol/journal/strict-json.ts";
+import { assertWithin, parseStrictJson } from "../../protocol/journal/strict-json.ts";
 import { encodeTarget } from "../rpc/call-target.ts";
 import { notSerialisableError } from "../rpc/rail-errors.ts";
 import { type GoalDeps, POLL, goalFailure, unlessTransient } from "./handle.ts";
@@ -41,7 +41,6 @@ export type Submission = {
 
 const ATTEMPT_MS = 2500;
 
-/** Throws for anything that the canonicalizer would quarantine. */
 export function encodeSubmission(
   { rail, submitter, name }: GoalDeps & { readonly name: string },
   endpoint: string,
@@ -83,8 +82,9 @@ export function encodeSubmission(
   } catch (cause) {
     throw notSerialisableError(label, cause);
   }
-  const sent = parseStrictJson(bytes, { ...ceiling, maxBytes: Math.min(ceiling.maxBytes, MAX_GOAL_BYTES) });
-  const fingerprint = options.id === undefined ? undefined : fingerprintOf(address, sent as Record<string, unknown>);
+  assertWithin(bytes.length, Math.min(ceiling.maxBytes, MAX_GOAL_BYTES), "bytes");
+  const sent = options.id === undefined ? undefined : (parseStrictJson(bytes, ceiling) as Record<string, unknown>);
+  const fingerprint = sent && fingerprintOf(address, sent);
   return { endpoint, id, subject: planeSubject(rail.space, address), bytes, fingerprint };
 }
 

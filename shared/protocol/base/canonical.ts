@@ -4,7 +4,7 @@
  * Invariant: only JSON values are canonicalised. The library silently drops `undefined` and functions, so those are
  * rejected first, with their path.
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import canonicalize from "canonicalize";
 import { badRequest } from "./errors.ts";
 
@@ -87,7 +87,7 @@ export function canonicalJson(value: unknown, name = "value"): string {
 
 /** `sha256:<lowercase hex>` over bytes or UTF-8 text. */
 export function digestOf(bytes: Uint8Array | string): string {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
+  return `sha256:${hash("sha256", bytes)}`;
 }
 
 export function canonicalDigest(value: unknown): string {

@@ -26,7 +26,7 @@ export function parseStrictJson(bytes: Uint8Array, ceiling: AdmissionCeiling): u
   return value;
 }
 
-function assertWithin(found: number, limit: number, unit: string): void {
+export function assertWithin(found: number, limit: number, unit: string): void {
   if (found <= limit) return;
   throw notExecuted(ErrorCode.ResourceExhausted, `the submission has ${found} ${unit}, over the limit of ${limit}`);
 }
@@ -64,6 +64,6 @@ function countNames(value: unknown): number {
   if (typeof value !== "object" || value === null) return 0;
   let names = 0;
   if (Array.isArray(value)) for (const item of value) names += countNames(item);
-  else for (const [name, member] of Object.entries(value)) names += 1 + countNames(name) + countNames(member);
+  else for (const name in value) names += 1 + countNames(name) + countNames((value as Record<string, unknown>)[name]);
   return names;
 }

@@ -57,17 +57,32 @@ export function submissionGrant(
 export const factSubject = (space: string, endpoint: string, topic: FactTopic): string =>
   subject(space, "epf", endpointToken(endpoint), factTopic(topic));
 
-export const decisionSubject = (space: string, { endpoint, owner, actor, uid, id }: SubmissionRef): string =>
-  factSubject(space, endpoint, { family: "dec", owner, actor, uid, id });
+type Prefixes = Submitter & Readonly<Record<"space" | "endpoint" | "fact" | "caller" | "notice", string>>;
+let lastPrefixes: Prefixes | undefined;
 
-export const effectSubject = (space: string, { endpoint, owner, actor, uid, id }: SubmissionRef): string =>
-  factSubject(space, endpoint, { family: "eff", owner, actor, uid, id });
+/** Validating tokens is costly, and consecutive subjects usually differ only in their id. */
+function prefixesOf(space: string, { endpoint, owner, actor, uid }: Omit<SubmissionRef, "id">): Prefixes {
+  const last = lastPrefixes;
+  const isSameCaller = last !== undefined && last.uid === uid && last.actor === actor && last.owner === owner;
+  if (isSameCaller && last.endpoint === endpoint && last.space === space) return last;
+  const [name, caller] = [endpointToken(endpoint), SUBMITTER.write({ owner, actor, uid }).join(".")];
+  const [fact, notice] = [subject(space, "epf", name), subject(space, "epn", name, caller)];
+  return (lastPrefixes = { space, endpoint, owner, actor, uid, fact, caller, notice });
+}
 
-export const bindSubject = (space: string, { endpoint, owner, actor, uid, goalId }: GoalRef): string =>
-  factSubject(space, endpoint, { family: "goal", owner, actor, uid, goalId, fact: "bind" });
+function callerFact(space: string, ref: Omit<SubmissionRef, "id">, family: FactTopic["family"], id: string): string {
+  const { fact, caller } = prefixesOf(space, ref);
+  return `${fact}.${family}.${caller}.${writeToken("id", id)}`;
+}
 
-export const resultSubject = (space: string, { endpoint, owner, actor, uid, goalId }: GoalRef): string =>
-  factSubject(space, endpoint, { family: "goal", owner, actor, uid, goalId, fact: "result" });
+export const decisionSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "dec", ref.id);
+export const effectSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "eff", ref.id);
+
+export const bindSubject = (space: string, goal: GoalRef): string =>
+  `${callerFact(space, goal, "goal", goal.goalId)}.bind`;
+
+export const resultSubject = (space: string, goal: GoalRef): string =>
+  `${callerFact(space, goal, "goal", goal.goalId)}.result`;
 
 export const goalStatusSubject = (space: string, goal: GoalRef): string =>
   kvKey(spaceNames(space).bucket.records, recordKey("goal", goal, "status"));
@@ -98,7 +113,7 @@ export const progressGrant = (space: string, submitter: Submitter): string =>
   subject(space, "epe", "*", "*", "*", "goal", ...SUBMITTER.write(submitter), ">");
 
 export const noticeSubject = (space: string, submission: SubmissionRef): string =>
-  subject(space, "epn", ...SUBMISSION.write(submission));
+  `${prefixesOf(space, submission).notice}.${writeToken("id", submission.id)}`;
 
 export const noticeFilter = (space: string, match: Match = {}): string =>
   subject(space, "epn", matchEndpoint(match), matchSubmitter(match), ">");

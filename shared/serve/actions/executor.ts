@@ -157,7 +157,8 @@ export class GoalExecutor {
   }
 
   #checkAll(): void {
-    this.#checking ??= mapConcurrent([...this.#attempts.values()], CHECK_CONCURRENCY, (attempt) =>
+    if (this.#checking !== undefined) return;
+    this.#checking = mapConcurrent([...this.#attempts.values()], CHECK_CONCURRENCY, (attempt) =>
       attempt.check(),
     ).finally(() => (this.#checking = undefined));
   }

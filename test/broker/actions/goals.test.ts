@@ -70,6 +70,11 @@ describe.concurrent("an action", () => {
     expect(await (await submit("typo")).result()).toEqual({ text: "typo" });
   });
 
+  test("reports why it was quarantined", async ({ expect }) => {
+    const error = await failure(alice.submit(jobs.endpoint, "run", { text: "\ud800" }));
+    expect(error).toMatchObject({ message: "the submission has a lone surrogate", outcome: "not-executed" });
+  });
+
   test.for<[string, Job, string, string]>([
     ["throws", () => Promise.reject(new CotalError("not-found", "no such job")), "failed", "not-found"],
     ["doubts", () => Promise.reject(new UncertainOutcome("no reply")), "uncertain", "deadline-exceeded"],
@@ -109,7 +114,9 @@ describe.concurrent("an action", () => {
 describe.concurrent("W136A.04 cancelling", () => {
   test("waits for the handler to clean up, and fails once the goal has finished", async ({ expect }) => {
     const cleanUp = deferred<void>();
-    const goal = await submit("graceful", (_, { signal }) => aborted(signal).finally(() => cleanUp.promise));
+    const goal = await submit("graceful", (_, { signal }) =>
+      aborted(signal).catch(() => cleanUp.promise.then(() => aborted(signal))),
+    );
     await reaches(goal, "running");
     expect([(await goal.cancel()).state, (await goal.cancel()).state]).toEqual(["cancelling", "cancelling"]);
     cleanUp.resolve();
