@@ -45,7 +45,7 @@ export const DiscoveryQuery = z.strictObject({
 });
 export type DiscoveryQuery = z.infer<typeof DiscoveryQuery>;
 
-const identity = { realm: z.string(), ingress: count, service: count };
+const identity = { realm: z.string().regex(SPACE_TOKEN), ingress: count, service: count };
 
 export const Discovery = z.object({
   name: ServiceName,
