@@ -25,7 +25,10 @@ async function startProcess({ space: { url, state } }: Rig, party: Party, point:
   const child = fork(join(import.meta.dirname, "victim.ts"), { execArgv, env });
   const crashed = once(child, "exit").then(([, signal]) => expect(signal).toBe("SIGKILL"));
   child.send({ ...party, url, state, point });
-  return { url: String(await Promise.race([once(child, "message"), crashed])), crashed };
+  return {
+    url: String(await Promise.race([once(child, "message").then(([message]) => String(message)), crashed])),
+    crashed,
+  };
 }
 
 /** Runs an owner or gateway in this process. It makes no write after its crash point. */
