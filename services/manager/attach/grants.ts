@@ -1,5 +1,6 @@
 /** Signs session grants, and has the auth service redeem and close them. The signing key never leaves this process. */
 import { randomBytes } from "node:crypto";
+import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
 import { retryTransient } from "../../../shared/client/rpc/transient.ts";
@@ -34,15 +35,18 @@ export function sessionGrants(context: HostContext, call: Call): SessionGrants {
   const request = async (command: string, args: object): Promise<unknown> =>
     (await call(EndpointName.Auth, command, args)).data;
   let signer: { readonly key: SigningKey; readonly anchor: Anchor } | undefined;
+  // Concurrent requests would each register a key.
+  const serially = pLimit(1);
   return {
-    sign: async (holder) => {
-      const body = unsignedGrant(context, { ...holder, epoch: await state.epochOf(callerOf(holder)) });
-      if (signer === undefined || signer.anchor.validTo < body.exp) {
-        const key = newKey("user");
-        signer = { key, anchor: Anchor.parse(await request("session-signer", { publicKey: key.publicKey })) };
-      }
-      return signArtifact({ ...body, issuer: { keyId: signer.anchor.keyId } }, signer.key);
-    },
+    sign: (holder) =>
+      serially(async () => {
+        const body = unsignedGrant(context, { ...holder, epoch: await state.epochOf(callerOf(holder)) });
+        if (signer === undefined || signer.anchor.validTo < body.exp) {
+          const key = newKey("user");
+          signer = { key, anchor: Anchor.parse(await request("session-signer", { publicKey: key.publicKey })) };
+        }
+        return signArtifact({ ...body, issuer: { keyId: signer.anchor.keyId } }, signer.key);
+      }),
     redeem: async (args) => {
       try {
         return SessionOpenAnswer.parse(await request("session-open", args));

@@ -3,7 +3,7 @@ import { StringDecoder } from "node:string_decoder";
 import { unlessAborted } from "../../async/wait.ts";
 import { openConnection } from "../../broker/connection/connect.ts";
 import type { AgentInfo, AgentRef } from "../../protocol/api/manager-shapes.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import { ATTACH_CLUSTER, AttachAnswer } from "../../protocol/signed/attach-contract.ts";
 import {
@@ -90,7 +90,9 @@ function openWithRetries(
 async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promise<Opened> {
   signal.throwIfAborted();
   const key = newKey("user");
-  const { data } = await session.call(EndpointName.Manager, "attach", { agent: ref, userKey: key.publicKey });
+  const { data } = await session
+    .call(EndpointName.Manager, "attach", { agent: ref, userKey: key.publicKey })
+    .catch(explainDenial);
   const { agent, grant, sentinel } = AttachAnswer.parse(data);
   const connection = await openConnection({
     ...brokerOf(session),
@@ -111,6 +113,20 @@ async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promis
   await stream.untilCapacity(1);
   stream.send({ k: "ready" });
   return { agent, stream };
+}
+
+/** The broker's own refusal names only a subject. */
+function explainDenial(cause: unknown): never {
+  if (toCotalError(cause).code !== ErrorCode.PermissionDenied) throw cause;
+  throw new CotalError(
+    ErrorCode.PermissionDenied,
+    "only the agent's owner with the capability approve, or an admin, may attach",
+    {
+      outcome: Outcome.NotExecuted,
+      next: "ask the operator for a grant: cotal actor grant",
+      cause,
+    },
+  );
 }
 
 async function* follow(state: State, reconnectMs: number): AsyncGenerator<AttachEvent, void, undefined> {
