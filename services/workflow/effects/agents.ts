@@ -1,5 +1,6 @@
 /** The effects that direct agents: `spawn`, `turn`, `ask`, `monitor` and `conclave`. The manager performs them. */
 import { z } from "zod";
+import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import type { EffectRequest } from "../../../shared/language/types.ts";
 import {
@@ -11,7 +12,7 @@ import {
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded } from "./effect.ts";
@@ -78,10 +79,18 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
     variant,
     role,
     worktree,
-    supervise,
+    supervise: supervisionOf(supervise),
     permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
     allow: [allowSubscribe, allowPublish].every((list) => containedIn(list, conclaves)) ? [conclaves] : [],
   };
+}
+
+/** Converts the form that persona files use. */
+function supervisionOf(value: unknown): SpawnArgs["supervise"] {
+  const { success, data } = PersonaFields.shape.supervise.safeParse(value);
+  if (!success) throw badRequest("supervise is invalid", 'use true, false or { maxRestarts: 3, restartWindow: "60s" }');
+  if (typeof data === "object") return { maxRestarts: data.maxRestarts, restartWindowMs: data.restartWindow };
+  return data === false ? { maxRestarts: 0 } : undefined;
 }
 
 /** Despawns the run's agents. One that a fork has adopted stays for as long as the run that spawned it needs it. */

@@ -1,0 +1,71 @@
+/** Cotal's side of the `workflow` benchmark: a space under `cotal up`, with default settings. */
+import { fork } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { signedIn } from "../../../cli/signed-in.ts";
+import { SYNC_INTERVAL } from "../../../services/trust/server-config.ts";
+import { connect } from "../../../shared/client/index.ts";
+import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { type TestPlane, startPlane, withDaemons } from "../../support/cli.ts";
+import { until } from "../../support/until.ts";
+import { ask, endChild } from "../child.ts";
+import type { Engine } from "./engine.ts";
+
+const ENDPOINT = "com.example.steps";
+const source = `
+  let bytes = 0;
+  for (let i = 0; i < cotal.input.steps; i++) {
+    bytes += (await cotal.call("${ENDPOINT}", "work", { i }, { name: "step" })).length;
+  }
+  if (cotal.input.suspend) { await wait(message("general", { matches: run().id })); }
+  cotal.output(bytes);`;
+
+export async function withCotal<T>(sync: "default" | "always", use: (engine: Engine) => Promise<T>): Promise<T> {
+  await using cleanup = new AsyncDisposableStack();
+  const plane = await startPlane(withDaemons("workflow"));
+  cleanup.defer(plane.stop);
+  if (sync === "always") await syncEveryWrite(plane);
+  const general = ["--subscribe", "general", "--publish", "general"];
+  await plane.json("actor", "grant", "person", ...general, "--capability", `run,${ENDPOINT}`);
+  await plane.json("actor", "grant", "steps", "--capability", "serve");
+  const session = await connect({
+    servers: [plane.server],
+    credentials: signedIn({ actor: "person", state: plane.state }),
+  });
+  cleanup.defer(session.close);
+  await plane.json("endpoint", "assign", ENDPOINT, "--owner", session.me.principal.owner);
+  const service = fork(join(import.meta.dirname, "step-service.ts"), [plane.server, plane.state, ENDPOINT]);
+  cleanup.defer(() => endChild(service));
+  const runs = runsOf(session);
+  const finish = async (runId: string, steps: number): Promise<void> => {
+    const run = await runs.result(runId);
+    if (run.output !== steps * 256) throw new Error(`a run went wrong: ${JSON.stringify(run)}`);
+  };
+  return await use({
+    run: async (steps) => finish((await runs.start({ source, input: { steps } })).runId, steps),
+    arrivals: async () => (await ask(service, "arrivals", {})) as number[],
+    suspend: async (steps) => {
+      const { runId } = await runs.start({ source, input: { steps, suspend: true } });
+      await until("the run is unloaded", async () => (await runs.get(runId)).state === "waiting", 120_000);
+      return async () => void (await Promise.all([finish(runId, steps), session.send("general", runId)]));
+    },
+  });
+}
+
+/** The launcher restarts a broker that exits, with the same configuration file. */
+async function syncEveryWrite(plane: TestPlane): Promise<void> {
+  const pid = plane.pid("broker");
+  const file =
+    readFileSync(`/proc/${pid}/cmdline`, "utf8")
+      .split("\0")
+      .find((arg) => arg.endsWith(".conf")) ?? "";
+  const always = "sync_interval: always";
+  writeFileSync(file, readFileSync(file, "utf8").replace(SYNC_INTERVAL, always));
+  process.kill(pid, "SIGTERM");
+  await until(
+    "the space is back",
+    async () => plane.pid("broker") !== pid && (await plane.run("doctor")).code === 0,
+    60_000,
+  );
+  if (!readFileSync(file, "utf8").includes(always)) throw new Error("the broker's configuration was replaced");
+}

@@ -1,0 +1,85 @@
+/** Restate's side of the `workflow` benchmark: one server with default settings, installed from npm on first use. */
+import { type ChildProcess, fork } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execa } from "execa";
+import { freePort } from "../../support/nats-server.ts";
+import { until } from "../../support/until.ts";
+import { ask, endChild } from "../child.ts";
+import type { Engine } from "./engine.ts";
+
+export const RESTATE_VERSION = "1.7.12";
+const PACKAGES = [`@restatedev/restate-server@${RESTATE_VERSION}`, "@restatedev/restate-sdk@1.17.2"];
+const FOLDER = join(tmpdir(), "cotal-bench-restate");
+const SERVER = join(
+  FOLDER,
+  `node_modules/@restatedev/restate-server-${process.platform}-${process.arch}/bin/restate-server`,
+);
+
+/** The awakeables of earlier rounds. */
+const woken = new Set<unknown>();
+
+async function post(port: number, path: string, body: object): Promise<string> {
+  const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  const response = await fetch(`http://127.0.0.1:${port}/${path}`, request);
+  const text = await response.text();
+  if (!response.ok) throw new Error(`Restate answered ${response.status}: ${text}`);
+  return text;
+}
+
+const succeeds = (request: Promise<unknown>): Promise<true | string> => request.then(() => true, String);
+
+/** `use` receives an engine whose steps are calls to a second service, and one whose steps are `ctx.run`. */
+export async function withRestate<T>(use: (calls: Engine, inProcess: Engine) => Promise<T>): Promise<T> {
+  if (!existsSync(SERVER)) await execa("npm", ["install", "--ignore-scripts", "--prefix", FOLDER, ...PACKAGES]);
+  await using cleanup = new AsyncDisposableStack();
+  const data = mkdtempSync(join(tmpdir(), "cotal-restate-"));
+  cleanup.defer(() => rmSync(data, { recursive: true, force: true }));
+  const [ingress, admin, node] = [await freePort(), await freePort(), await freePort()];
+  const args = ["--listen-mode", "tcp", "--bind-ip", "127.0.0.1", "--bind-port", String(node), "--base-dir", data];
+  const env = {
+    RESTATE_DISABLE_TELEMETRY: "true",
+    RESTATE_INGRESS__BIND_PORT: String(ingress),
+    RESTATE_ADMIN__BIND_PORT: String(admin),
+  };
+  const server = execa(SERVER, args, { env, stdio: "ignore", reject: false });
+  cleanup.defer(async () => {
+    server.kill("SIGKILL");
+    await server;
+  });
+  const deploy = async (role: string): Promise<ChildProcess> => {
+    const port = await freePort();
+    const options = { env: { ...process.env, NODE_ENV: "production" } };
+    const child = fork(join(import.meta.dirname, "restate-service.mjs"), [FOLDER, role, String(port)], options);
+    cleanup.defer(() => endChild(child));
+    await until("Restate has the service", () =>
+      succeeds(post(admin, "deployments", { uri: `http://127.0.0.1:${port}` })),
+    );
+    return child;
+  };
+  const [steps, flow] = [await deploy("steps"), await deploy("flow")];
+  const calls = engineOf(ingress, flow, steps);
+  await until("Restate runs the workflow", () => succeeds(calls.run(1)));
+  return await use(calls, engineOf(ingress, flow, flow));
+}
+
+function engineOf(ingress: number, flow: ChildProcess, worker: ChildProcess): Engine {
+  const run = async (steps: number, suspend = false): Promise<void> => {
+    const bytes = await post(ingress, `flow/${randomUUID()}/run`, { steps, suspend, inProcess: worker === flow });
+    if (Number(bytes) !== steps * 256) throw new Error(`a Restate run returned ${bytes}`);
+  };
+  const suspended = () => ask(flow, "suspended", { job: "suspended" }) as Promise<string | false>;
+  return {
+    run,
+    arrivals: async () => (await ask(worker, "arrivals", { job: "arrivals" })) as number[],
+    suspend: async (steps) => {
+      const result = run(steps, true);
+      let id: string | false = false;
+      await until("the run is suspended", async () => (id = await suspended()) !== false && !woken.has(id), 120_000);
+      woken.add(id);
+      return async () => void (await Promise.all([result, post(ingress, `restate/awakeables/${id}/resolve`, {})]));
+    },
+  };
+}

@@ -1,0 +1,51 @@
+/** `workflow-replay`: replay time by journal length. `workflow-memory`: the host with many sleeping runs. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { signedIn } from "../../../cli/signed-in.ts";
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { connect } from "../../../shared/client/index.ts";
+import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { startPlane, withDaemons } from "../../support/cli.ts";
+import { until } from "../../support/until.ts";
+import { type Metric, type Report, benchLine } from "../line.ts";
+import { peakMiB } from "../resident.ts";
+import { withCotal } from "./cotal.ts";
+import { replayMs } from "./engine.ts";
+
+const SLEEPING_RUNS = 10_000;
+
+export async function workflowReplay(report: Report): Promise<void> {
+  await withCotal("default", async (engine) => {
+    await engine.arrivals();
+    await replayMs(engine, 1000);
+    for (const steps of [2500, 5000, 10_000]) {
+      const about = { metric: `replay_${steps}`, unit: "ms", aim: "linear" };
+      // The wait that unloads the run is its last step.
+      report(benchLine("workflow", about, [await replayMs(engine, steps - 1)]), about);
+    }
+  });
+}
+
+export async function workflowMemory(report: Report): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const plane = await startPlane(withDaemons("workflow"));
+  cleanup.defer(plane.stop);
+  const session = await connect({
+    servers: [plane.server],
+    credentials: signedIn({ actor: "cli", state: plane.state }),
+  });
+  cleanup.defer(session.close);
+  const runs = runsOf(session);
+  await mapConcurrent(Array.from({ length: SLEEPING_RUNS }), 16, () => runs.start({ source: 'await sleep("7d");' }));
+  const isAsleep = async (): Promise<boolean> => {
+    await sleep(1000);
+    return (await runs.list({ states: ["waiting"], limit: 1 })).total === SLEEPING_RUNS;
+  };
+  await until("every run sleeps", isAsleep, 600_000);
+  const about: Metric = {
+    metric: "sleeping_peak",
+    unit: "MiB",
+    aim: "< 300",
+    note: `${SLEEPING_RUNS} runs, including their start`,
+  };
+  report(benchLine("workflow", about, [peakMiB(plane.pid("workflow"))]), about);
+}
