@@ -1,0 +1,55 @@
+/** The `cotal run` commands, as the user of a new local space. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
+
+let plane: TestPlane;
+
+beforeAll(async () => {
+  plane = await startPlane(withDaemons("workflow"));
+}, 90_000);
+
+afterAll(() => plane.stop());
+
+function program(name: string, source: string): string {
+  const file = join(plane.state, name);
+  writeFileSync(file, source);
+  return file;
+}
+
+test("A.12 start follows a run until it is answered, and show and fork report it", async () => {
+  const file = program(
+    "ship.js",
+    'log("hello");\nawait checkpoint("ship", "Ship it?");\nawait sleep("1ms", { name: "last" });\ncotal.output(cotal.input);',
+  );
+  const following = plane.start("run", "start", file, "--input", "7");
+  await following.waitForOutput("next: cotal run answer");
+  const runId = String((await plane.json("run", "list", "--name", "ship"))[0]?.["runId"]);
+  const { out } = await plane.run("run", "show", runId);
+  expect(out).toMatch(/^2 +checkpoint ship +pending/m);
+  expect(out).toContain("Waiting for a person: Ship it?");
+  await plane.json("run", "answer", runId, "ship");
+  expect((await following.ended).code).toBe(0);
+  expect(following.out()).toMatch(/log +hello[^]*Output: 7\n$/);
+  expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ runId, state: "completed", output: 7 });
+  expect((await plane.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
+}, 90_000);
+
+test("a failed run exits with 1 and shows its source line", async () => {
+  const { code, out } = await plane.run("run", "start", program("fail.js", 'assert(cotal.input, "no input");'));
+  expect(code).toBe(1);
+  expect(out).toMatch(/L4012: .*no input\n +1 \| assert/);
+}, 90_000);
+
+test("a detached run can be migrated, resumed and cancelled, and a program can be scheduled", async () => {
+  const file = program("nap.js", 'await sleep("1h");');
+  const runId = String((await plane.json("run", "start", file, "--detach"))[0]?.["runId"]);
+  const longer = program("longer.js", 'await sleep("1h"); await sleep("2h");');
+  expect(await plane.json("run", "migrate", runId, longer)).toMatchObject([{ applied: true }]);
+  await plane.json("run", "resume", runId);
+  expect(await plane.json("run", "cancel", runId, "--operator")).toMatchObject([{ state: "cancelled" }]);
+  await plane.json("run", "schedule", "set", file, "--cron", "0 9 1 1 *");
+  expect(await plane.json("run", "schedule", "list")).toMatchObject([{ schedule: "nap", name: "nap.js" }]);
+  expect(await plane.json("run", "schedule", "delete", "nap")).toMatchObject([{ deleted: true }]);
+}, 90_000);
