@@ -4,7 +4,8 @@
  * - V8's young generation is capped, because by default it grows to 128 MiB and stays there. The auth service gets
  *   more, or the data of in-flight connects is promoted to the old generation and collected late.
  * - glibc uses mmap for buffers of 16 KiB or more, so freeing one returns it to the kernel. Otherwise 64 KiB socket
- *   buffers fragment the heap. Other allocators ignore the variable.
+ *   buffers fragment the heap. Other allocators ignore the variable. The workflow host keeps glibc's default of
+ *   128 KiB, because it makes many small socket reads, and each would map and unmap a buffer.
  */
 import { DAEMONS, type DaemonName } from "../shared/trust/daemons.ts";
 
@@ -14,5 +15,6 @@ export type DaemonMemory = {
 };
 
 export function daemonMemory(name: DaemonName): DaemonMemory {
-  return { flags: [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`], env: { MALLOC_MMAP_THRESHOLD_: "16384" } };
+  const threshold = name === "workflow" ? "131072" : "16384";
+  return { flags: [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`], env: { MALLOC_MMAP_THRESHOLD_: threshold } };
 }

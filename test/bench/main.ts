@@ -16,6 +16,8 @@ import { live } from "./live.ts";
 import { load } from "./load.ts";
 import { manager } from "./manager.ts";
 import { serving } from "./serving.ts";
+import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
+import { workflow } from "./workflow/workflow.ts";
 
 const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   live,
@@ -28,6 +30,9 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   load,
   manager,
   cli,
+  workflow,
+  "workflow-replay": workflowReplay,
+  "workflow-memory": workflowMemory,
   serving,
 };
 

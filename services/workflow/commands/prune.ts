@@ -39,6 +39,7 @@ export async function pruneRuns(
           seq: start.revision + 1,
         });
       }
+      await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.chunks(runId)) });
       await purge(spaceNames(store.space).wfj, { filter: journalSubject(store.space, runId) });
       await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.data(runId)) });
       await table.remove(runId);

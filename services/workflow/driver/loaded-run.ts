@@ -1,11 +1,11 @@
 /** A run that this host has claimed: its records, and its own connections, which open on first use. */
-import { randomBytes } from "node:crypto";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { retryOnConflict } from "../../../shared/broker/errors.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { createGoals } from "../../../shared/client/goals/goals.ts";
 import { createSessionGoals } from "../../../shared/client/goals/session-goals.ts";
 import type { Goals } from "../../../shared/client/goals/types.ts";
+import { pooledRandom } from "../../../shared/client/random.ts";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
 import { type Call, callOn } from "../../../shared/client/rpc/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/client/rpc/endpoint-client.ts";
@@ -46,6 +46,7 @@ export type LoadedRun = {
 
 /** Compiled schemas are keyed by digest, so all runs can share them. */
 const validators = createValidators();
+const random = pooledRandom();
 
 export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun> {
   const { store, now, incarnation } = host;
@@ -59,10 +60,11 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   const driver = { holder: incarnation.instanceId, epoch: incarnation.epoch, fencingToken };
   const { connect, close } = runConnections(host, runId);
   let progress: { readonly high: number } = { high: status?.value.journalHigh ?? -1 };
+  let announced: Promise<unknown> = Promise.resolve();
   let journal: Promise<JournalWriter> | undefined;
   let client: Promise<RunClient> | undefined;
 
-  const writeStatus: LoadedRun["writeStatus"] = (state) =>
+  const putStatus: LoadedRun["writeStatus"] = (state) =>
     retryOnConflict(4, async () => {
       const current = await store.records.read(statusKey, RunStatus);
       if (current !== undefined && current.value.fencingToken > fencingToken) return;
@@ -82,7 +84,8 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       now,
     });
     progress = opened.stored;
-    if (row.end === undefined) await writeStatus("running");
+    // The replay does not wait for this. If it fails, the write at release reports the fault.
+    if (row.end === undefined) announced = putStatus("running").catch(() => undefined);
     return opened;
   };
   const openClient = async (): Promise<RunClient> => {
@@ -98,7 +101,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     admission,
     journal: () => (journal ??= openJournal()),
     client: () => (client ??= openClient()),
-    writeStatus,
+    writeStatus: (state) => announced.then(() => putStatus(state)),
     close,
   };
 }
@@ -109,7 +112,7 @@ function runConnections(host: HostContext, runId: string) {
   let isClosed = false;
   const open = async (purpose: "journal" | "client"): Promise<Connection> => {
     if (isClosed) throw notExecuted(ErrorCode.Unavailable, "the run has been unloaded");
-    const login = await logInAsRun(host, runId, purpose === "journal" ? generateNonce(randomBytes) : undefined);
+    const login = await logInAsRun(host, runId, purpose === "journal" ? generateNonce(random) : undefined);
     const connection = await host.connect(`run ${runId} ${purpose}`, login, { kind: "bounded", attempts: 3 });
     login.renewWhileOpen(connection);
     return connection;
@@ -130,7 +133,7 @@ function runConnections(host: HostContext, runId: string) {
 function createClient(connection: Connection, { space, identity: { owner, actor, uid } }: Admission): RunClient {
   const { nc, inboxPrefix } = connection;
   const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
-  const rail = createRail({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+  const rail = createRail({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
   const endpoints = createEndpointClient({ rail, validators });
   const call = callOn(rail);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);

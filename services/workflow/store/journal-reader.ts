@@ -11,18 +11,8 @@ import { isObject, parseJson } from "../../../shared/protocol/base/json.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { generateNonce } from "../../../shared/protocol/base/principals.ts";
 import { Activation, journalSubject, replayConsumer } from "../../../shared/protocol/run/records.ts";
+import { type Journal, emptyJournal, readChunks } from "./journal-chunks.ts";
 import type { Store } from "./store.ts";
-
-export type Journal = {
-  readonly entries: JournalEntry[];
-  /** The latest takeover. */
-  activation: Activation | undefined;
-  /** The ordinal of the last record, or -1. */
-  high: number;
-  /** The stream sequence of the last record, or 0. */
-  lastSeq: number;
-  bytes: number;
-};
 
 const PULL = JSON.stringify({ batch: 1_000_000, max_bytes: 8 * 1024 * 1024, expires: API_TIMEOUT_MS * 1e6 });
 /** The status with which the broker ends a pull that has reached `max_bytes`. */
@@ -32,14 +22,16 @@ const STEP_RECORD_FIELDS = 6;
 
 /** Reads the records after a stream sequence, by default all. Throws `failed-precondition` if they are damaged. */
 export async function readJournal(
-  { nc, space }: Store,
+  store: Store,
   runId: string,
   { after = 0, skipDamage = false } = {},
 ): Promise<Journal> {
+  const { nc, space } = store;
   const [stream, subject] = [spaceNames(space).wfj, journalSubject(space, runId)];
-  const journal: Journal = { entries: [], activation: undefined, high: -1, lastSeq: after, bytes: 0 };
+  const journal = after > 0 || skipDamage ? emptyJournal(after) : await readChunks(store, runId);
   const last = await leaderLast(nc, stream, subject);
-  if (last === undefined || last.seq <= after) return journal;
+  if (after === 0 && (last?.seq ?? 0) < journal.lastSeq) throw damagedJournal(`it ends before record ${journal.high}`);
+  if (last === undefined || last.seq <= journal.lastSeq) return journal;
   const name = replayConsumer(runId, generateNonce(randomBytes));
   await apiRequest(nc, jsApi.consumerCreate(stream, name), "read a journal", {
     stream_name: stream,
@@ -47,7 +39,7 @@ export async function readJournal(
       name,
       filter_subject: subject,
       deliver_policy: "by_start_sequence",
-      opt_start_seq: after + 1,
+      opt_start_seq: journal.lastSeq + 1,
       ack_policy: "none",
       mem_storage: true,
       num_replicas: 1,

@@ -11,7 +11,8 @@ import type { JournalEntry } from "../../../shared/language/types.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { type Driver, journalSubject, mayActivate } from "../../../shared/protocol/run/records.ts";
-import { type Journal, damagedJournal, readJournal } from "./journal-reader.ts";
+import { type Journal, writeChunkIfDue } from "./journal-chunks.ts";
+import { damagedJournal, readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";
 
 const ACTIVATION_ATTEMPTS = 8;
@@ -54,7 +55,8 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
       stored.bytes += data.length;
     };
     const replayedTo = stored.lastSeq;
-    await write({ v: 1, kind: "activation", run, n: stored.high + 1, ...driver, replayedTo, at: now() });
+    stored.activation = { v: 1, kind: "activation", run, n: stored.high + 1, ...driver, replayedTo, at: now() };
+    await write(stored.activation);
     let tail = Promise.resolve();
     let expected = stored.high;
     return {
@@ -66,6 +68,7 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
         tail = tail.then(async () => {
           await write({ v: 1, kind: "step", run, n, at: now(), entry });
           stored.entries.push(entry);
+          writeChunkIfDue(store, run, stored);
         });
         return tail;
       },

@@ -66,13 +66,17 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     unfinished: () => unfinished.size,
     read: async (runId) => (await read(runId))?.value,
     create: async (row) => void (await write(row, 0)),
-    update: (runId, change) =>
-      retryOnConflict(UPDATE_ATTEMPTS, async () => {
-        const found = await read(runId);
+    update: async (runId, change) => {
+      // The cached row is usually current, and the compare-and-set detects when it is not.
+      let cached = rows.get(runId);
+      return retryOnConflict(UPDATE_ATTEMPTS, async () => {
+        const found = cached !== undefined && change(cached.value) !== undefined ? cached : await read(runId);
+        cached = undefined;
         if (found === undefined) throw runNotFound(runId);
         const fields = change(found.value);
         return fields && write({ ...found.value, ...fields }, found.revision);
-      }),
+      });
+    },
     remove: (runId) =>
       retryOnConflict(UPDATE_ATTEMPTS, async () => {
         const found = await read(runId);

@@ -7,7 +7,7 @@ import { RunError, RunLogLine, RunSummary, Schedule } from "./shapes.ts";
 const count = z.int().nonnegative();
 
 export const workflowKey = {
-  /** Together they match every key. */
+  /** What a backup includes. Chunks are left out, because they name stream sequences that a restore changes. */
   families: ["state.*", "data.>", "start.*", "schedule.>"],
   states: "state.*",
   state: (runId: string) => `state.${idToken(runId)}`,
@@ -16,6 +16,8 @@ export const workflowKey = {
   output: (runId: string, hash: string) => `data.${idToken(runId)}.output.${digestHex(hash)}`,
   retry: (runId: string, requestId: string) => `data.${idToken(runId)}.retry.${idToken(requestId)}`,
   log: (runId: string) => `data.${idToken(runId)}.log`,
+  chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
+  chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
   start: (id: string) => `start.${id}`,
   schedulesOf: (owner: string) => `schedule.${owner}.*`,
   schedule: (owner: string, name: string) => `schedule.${owner}.${idToken(name)}`,

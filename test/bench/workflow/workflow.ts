@@ -7,27 +7,35 @@ import { withCotal } from "./cotal.ts";
 import { type Engine, replayMs, stepMs, stepsRate } from "./engine.ts";
 import { RESTATE_VERSION, withRestate } from "./restate.ts";
 
-type Measure = Metric & { readonly take: (engine: Engine) => Promise<number> };
+type Measure = Metric & { readonly rounds: number; readonly take: (engine: Engine) => Promise<number> };
 type Results = ReadonlyMap<Measure, number[]>;
 
-const ROUNDS = 3;
 const AT_ONCE = 50;
 
 const RATE: Measure = {
   metric: "steps_rate",
+  rounds: 1,
   unit: "1/s",
   aim: "ratio >= 1.5",
   take: (engine) => stepsRate(engine, AT_ONCE, AT_ONCE, 200),
 };
-const STEP: Measure = { metric: "step_p50", unit: "ms", aim: "ratio <= 1", take: (engine) => stepMs(engine, 300) };
+const STEP: Measure = {
+  metric: "step_p50",
+  rounds: 3,
+  unit: "ms",
+  aim: "ratio <= 1",
+  take: (engine) => stepMs(engine, 300),
+};
 const REPLAY: Measure = {
   metric: "replay_1000",
+  rounds: 5,
   unit: "ms",
   aim: "ratio <= 1",
   take: (engine) => replayMs(engine, 1000),
 };
 const SHORT: Measure = {
   metric: "steps_rate_20",
+  rounds: 1,
   unit: "1/s",
   take: (engine) => stepsRate(engine, 2 * AT_ONCE, AT_ONCE, 20),
 };
@@ -38,8 +46,8 @@ const CALLS = `bare: Restate ${RESTATE_VERSION} with its default fsync on each l
 async function measure(engine: Engine, measures: readonly Measure[]): Promise<Results> {
   await stepsRate(engine, 20, 10, 100);
   const results = new Map(measures.map((each): [Measure, number[]] => [each, []]));
-  for (const [{ take }, values] of results) {
-    for (let round = 0; round < ROUNDS; round += 1) values.push(await take(engine));
+  for (const [{ take, rounds }, values] of results) {
+    for (let round = 0; round < rounds; round += 1) values.push(await take(engine));
   }
   return results;
 }

@@ -57,6 +57,17 @@ describe("a run", () => {
     );
   });
 
+  test("with a long journal replays from chunks, which agree with the stream", async () => {
+    const step = callStep("echo", "x".repeat(50_000));
+    const runId = await space.start(`for (const i of range(7)) { await ${step}; } await checkpoint("go", "Go?");`);
+    await space.untilState(runId, "waiting");
+    await space.runs.answer(runId);
+    await space.untilState(runId, "completed");
+    const { chunked, ...cached } = await readJournal(first.host.store, runId);
+    expect(chunked.entries).toBe(12);
+    expect(await readJournal(first.host.store, runId, { skipDamage: true })).toMatchObject(cached);
+  });
+
   test("is started once per key", async () => {
     const args = { source: "cotal.output(cotal.input);", input: 1, key: "once" };
     const started = await Promise.all([1, 2, 3, 4].map(() => space.runs.start(args)));
