@@ -4,6 +4,7 @@ import { pollInterval } from "../../shared/async/timings.ts";
 import { pause } from "../../shared/async/wait.ts";
 import { streamState } from "../../shared/broker/streams/ensure.ts";
 import { createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
+import { retryTransient } from "../../shared/client/rpc/transient.ts";
 import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import type { RunRow, Wake } from "../../shared/protocol/run/rows.ts";
@@ -44,6 +45,7 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
   await waitFor(scope, BUCKET_WAIT, host.table.catchUp);
   const scheduler = startScheduler(host);
   scope.onStop(scheduler.stop);
+  void reopenAfterRollback(scope, host);
 
   repeat(host, "read the state of runs", async () => ({ watches: [await host.table.catchUp()] }));
   repeat(host, "fire schedules", createTicker(host));
@@ -113,6 +115,14 @@ async function brokerClock(scope: SpaceScope, { nc, space }: Store): Promise<() 
   await measure();
   scope.onRenew(measure);
   return () => Date.now() + offsetMs;
+}
+
+/** A broker that lost its newest rows reuses their revisions, so the host's copy of them must be read again. */
+async function reopenAfterRollback(scope: SpaceScope, { store, table, stopping }: HostContext): Promise<void> {
+  for await (const { type } of store.nc.status()) {
+    if (type !== "reconnect" || !(await retryTransient(table.hasRolledBack, stopping).catch(() => true))) continue;
+    return scope.reopenOn(Promise.resolve(new Error("the broker may have lost recent changes to workflow runs")));
+  }
 }
 
 /** Runs `pass` until the space closes. Each pass says when the next is due. */

@@ -8,7 +8,7 @@
  */
 import { NoRespondersError } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
+import { pause, waitAtMost } from "../../../shared/async/wait.ts";
 import { request } from "../../../shared/broker/connection/requests.ts";
 import { LEASE_TTL_MS } from "../../../shared/broker/leases/lease.ts";
 import { hostPingSubject } from "../../../shared/protocol/run/records.ts";
@@ -21,6 +21,8 @@ const PING_INTERVAL_MS = pollInterval(1000);
 /** A host that is connected but silent is dead after this many pings, which together last as long as a lease. */
 const PING_ATTEMPTS = 3;
 const RETRY_MS = 1000;
+/** A run that cannot be released in this time, for example during an outage, is taken over as after a crash. */
+const STOP_MS = 7000;
 
 export type Scheduler = {
   readonly counts: () => { readonly loaded: number; readonly queued: number };
@@ -84,7 +86,7 @@ export function startScheduler(host: HostContext): Scheduler {
     stop: async () => {
       stopListening();
       for (const stop of watched.values()) stop();
-      await Promise.all(driving.values());
+      await waitAtMost(Promise.all(driving.values()), STOP_MS);
     },
   };
 }

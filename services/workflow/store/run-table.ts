@@ -11,6 +11,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protoco
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { Store, Stored } from "./store.ts";
+import { nextMatch } from "./watcher.ts";
 
 const UPDATE_ATTEMPTS = 8;
 /** Pass this to `onChange` to hear about every run. */
@@ -33,6 +34,8 @@ export type RunTable = {
   readonly remove: (runId: string) => Promise<void>;
   /** Reads other hosts' changes. Returns a watch for the next one. */
   readonly catchUp: () => Promise<Watch>;
+  /** Whether the broker has lost a row that this host has seen, as it can in a power cut. */
+  readonly hasRolledBack: () => Promise<boolean>;
   /** Returns a function that removes the listener. */
   readonly onChange: (runId: string, listener: (row: RunRow) => void) => () => void;
 };
@@ -42,9 +45,11 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
   const unfinished = new Set<string>();
   const changes = new EventEmitter<Record<string, [RunRow]>>().setMaxListeners(0);
   let readThrough = 0;
+  let newest = 0;
 
   const remember = (value: RunRow, revision: number): RunRow => {
     if (revision <= (rows.get(value.runId)?.revision ?? 0)) return value;
+    newest = Math.max(newest, revision);
     rows.set(value.runId, { value, revision });
     if (value.end === undefined) unfinished.add(value.runId);
     else unfinished.delete(value.runId);
@@ -94,6 +99,8 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
       }
       return workflow.watch(workflowKey.states, readThrough);
     },
+    hasRolledBack: async () =>
+      newest > 0 && (await nextMatch(nc, workflow.watch(workflowKey.states, newest - 1))) === undefined,
     onChange: (runId, listener) => {
       changes.on(runId, listener);
       return () => void changes.off(runId, listener);

@@ -52,7 +52,7 @@ export async function withRestate<T>(use: (calls: Engine, inProcess: Engine) => 
   const deploy = async (role: string): Promise<ChildProcess> => {
     const port = await freePort();
     const options = { env: { ...process.env, NODE_ENV: "production" } };
-    const child = fork(join(import.meta.dirname, "restate-service.mjs"), [FOLDER, role, String(port)], options);
+    const child = fork(join(import.meta.dirname, "restate-service.ts"), [FOLDER, role, String(port)], options);
     cleanup.defer(() => endChild(child));
     await until("Restate has the service", () =>
       succeeds(post(admin, "deployments", { uri: `http://127.0.0.1:${port}` })),

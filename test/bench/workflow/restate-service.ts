@@ -1,17 +1,25 @@
-// A Restate deployment with either the workflow or the service that it calls. Arguments: install folder, role, port.
+/** A Restate deployment with either the workflow or the service that it calls. Arguments: install folder, role, port. */
 import { createServer } from "node:http2";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { answerParent } from "../child.ts";
 import { RESULT } from "./engine.ts";
 
-const [folder, role, port] = process.argv.slice(2);
-const restate = createRequire(join(folder, "package.json"))("@restatedev/restate-sdk");
-const arrivals = [];
-let openStreams = 0;
-let awakeable = false;
+/** The parts of Restate's SDK that are used here. It is not a dependency, so its own types are not available. */
+type Sdk = Record<"service" | "workflow" | "createEndpointHandler", (definition: object) => () => void>;
+type Context = {
+  run: (name: string, action: () => Promise<string>) => Promise<string>;
+  serviceClient: (service: unknown) => { work: (args: object) => Promise<string> };
+  awakeable: () => { id: string; promise: Promise<unknown> };
+};
 
-async function work() {
+const [folder = "", role, port] = process.argv.slice(2);
+const restate = createRequire(join(folder, "package.json"))("@restatedev/restate-sdk") as Sdk;
+const arrivals: number[] = [];
+let openStreams = 0;
+let awakeable: string | false = false;
+
+async function work(): Promise<string> {
   arrivals.push(performance.now());
   return RESULT;
 }
@@ -22,7 +30,7 @@ const flow = restate.workflow({
   // Suspends a waiting run after the same time as Cotal unloads one.
   options: { inactivityTimeout: 1000 },
   handlers: {
-    run: async (ctx, input) => {
+    run: async (ctx: Context, input: { steps: number; inProcess: boolean; suspend: boolean }) => {
       let bytes = 0;
       for (let i = 0; i < input.steps; i++) {
         bytes += (await (input.inProcess ? ctx.run("step", work) : ctx.serviceClient(steps).work({ i }))).length;
@@ -47,4 +55,6 @@ if (role === "flow") {
 }
 
 // "suspended" returns the id that wakes the latest run, once the server has stopped invoking it.
-answerParent(async ({ job }) => (job === "arrivals" ? arrivals.splice(0) : openStreams === 0 && awakeable));
+answerParent(async ({ job }: { job: string }) =>
+  job === "arrivals" ? arrivals.splice(0) : openStreams === 0 && awakeable,
+);
