@@ -39,6 +39,7 @@ const SLOW = [
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
   "test/e2e/cli-approvals.test.ts",
+  "test/e2e/cli-run.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
   "test/unit/provisioner/submitted-contract.test.ts",

@@ -14,8 +14,8 @@ import { badRequest } from "../base/errors.ts";
 export const HEARTBEAT_MS = 2000;
 export const LIVENESS_WINDOW_MS = 6000;
 
-/** The advertised wire version. A later version requires support for workflow runs. */
-export const PROTOCOL_VERSION = "0.4";
+/** The advertised wire version. Version 0.5 added workflow runs. */
+export const PROTOCOL_VERSION = "0.5";
 
 export const PresenceStatus = z.enum(["idle", "waiting", "working", "offline"]);
 export type PresenceStatus = z.infer<typeof PresenceStatus>;

@@ -182,6 +182,6 @@ describe("in an authenticated space", () => {
     const bob = await sessions.minted({ actor: "uid" });
     await until("here", async () => (await bob.roster()).some(({ id }) => id === bob.me.id));
     const entry = (await bob.roster()).find(({ id }) => id === bob.me.id);
-    expect(entry).toMatchObject({ lifecycleUid: bob.me.uid, protocolVersion: "0.4" });
+    expect(entry).toMatchObject({ lifecycleUid: bob.me.uid, protocolVersion: "0.5" });
   });
 });

@@ -135,7 +135,7 @@ describe("the record", () => {
     presence.stop();
     expect(last(sent)).toMatchObject({
       lifecycleUid: identity.uid,
-      card: { id: "local.alice", name: "alice", kind: "agent", role: "planner", protocolVersion: "0.4" },
+      card: { id: "local.alice", name: "alice", kind: "agent", role: "planner", protocolVersion: "0.5" },
     });
     expect(sent[0]?.subject).toBe("$KV.cotal_presence_main.local.alice");
     expect(readPresence("local.alice", last(sent), 1_000_000)).toMatchObject({ ok: true, entry: { live: true } });

@@ -228,7 +228,7 @@ describe("unknown values", () => {
   test("W6.12 a missing peer version stays absent, and our own is declared", () => {
     const { protocolVersion: _, ...old } = card;
     expect(entryOf(at({ ...record, card: old })).protocolVersion).toBeUndefined();
-    expect(PROTOCOL_VERSION).toBe("0.4");
+    expect(PROTOCOL_VERSION).toBe("0.5");
   });
 
   test("drops non-numeric dates", () => {
