@@ -121,9 +121,11 @@ async function measureWake(bench: Bench, emit: Emit): Promise<void> {
 
 async function measureIdle({ agents }: ManagedSpace, emit: Emit): Promise<void> {
   const groups = await mapConcurrent(Array.from({ length: IDLE_AGENTS }), 2, async () => {
-    const agent = await agents.spawn({ persona: "helper" });
-    await agents.turn({ agent, prompt: "yield blocked" });
-    return [Number(agent.runnerPid), ...childrenOf(Number(agent.pid))];
+    const agent = await agents.spawn({ persona: "clock" });
+    await agents.turn({ agent, prompt: "what time is it?" });
+    const [bridge] = childrenOf(Number(agent.pid));
+    if (bridge === undefined) throw new Error("the agent has no MCP bridge");
+    return [Number(agent.runnerPid), bridge];
   });
   const perAgent = (measure: (pid: number) => number): number[] => groups.map((pids) => sum(pids.map(measure)));
   await sleep(SETTLE_MS);
