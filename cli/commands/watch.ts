@@ -1,6 +1,7 @@
 /** `cotal watch`: prints an endpoint's events, or its records as they change. */
 import type { Command } from "commander";
 import { stopSignals } from "../../launcher/stop-signals.ts";
+import { setLongTimeout } from "../../shared/async/wait.ts";
 import type { Session } from "../../shared/client/session/types.ts";
 import { type WatchOptions, watchEvents, watchRecords } from "../../shared/client/watch/watch.ts";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
@@ -23,9 +24,6 @@ type Options = {
   readonly timeout?: number;
 };
 type Lines = AsyncGenerator<readonly [Item, string]>;
-
-/** A longer `setTimeout` fires immediately. */
-const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export function registerWatch(program: Command): void {
   const command = program
@@ -78,7 +76,7 @@ async function print(
   const { stop, force } = stopSignals();
   force.addEventListener("abort", () => process.exit(Exit.Refused));
   const timedOut = new AbortController();
-  if (timeout !== undefined) setTimeout(() => timedOut.abort(), Math.min(timeout * 1000, MAX_TIMEOUT_MS)).unref();
+  if (timeout !== undefined) setLongTimeout(() => timedOut.abort(), timeout * 1000, { ref: false });
   let printed = 0;
   for await (const [item, text] of open(AbortSignal.any([stop, timedOut.signal]))) {
     await out.write(item, oneLine(text));

@@ -5,7 +5,7 @@
  * returned to the inbox. Output that a reader leaves in the pipe's buffer cannot be detected, and counts as delivered.
  */
 import { stopSignals } from "../../launcher/stop-signals.ts";
-import { unlessAborted } from "../../shared/async/wait.ts";
+import { unlessAborted, setLongTimeout } from "../../shared/async/wait.ts";
 import type { InboxItem } from "../../shared/client/inbox/item.ts";
 import type { Session } from "../../shared/client/session/types.ts";
 import { matches } from "../../shared/protocol/base/channels.ts";
@@ -33,7 +33,7 @@ export async function listen(session: Session, out: Output, options: ListenFor):
   signals.force.addEventListener("abort", () => process.exit(Exit.Refused));
   const broken = outputFailureSignal();
   const timeout = new AbortController();
-  const timer = timeoutMs === undefined ? undefined : setTimeout(() => timeout.abort(), timeoutMs);
+  const cancelTimer = timeoutMs === undefined ? undefined : setLongTimeout(() => timeout.abort(), timeoutMs);
   const stop = AbortSignal.any([signals.stop, broken, timeout.signal]);
   const inbox = session.inbox({ dm, role });
   let printed = 0;
@@ -52,7 +52,7 @@ export async function listen(session: Session, out: Output, options: ListenFor):
       printed += 1;
     }
   } finally {
-    clearTimeout(timer);
+    cancelTimer?.();
     await inbox.return?.();
   }
   if (broken.aborted) return writeErrorExit(broken.reason);

@@ -1,4 +1,5 @@
 /** The state of one hosted agent. Commands change its record, and `supervisor.ts` makes the processes match it. */
+import { timerDelay } from "../../../shared/async/wait.ts";
 import type { AgentInfo, AgentState } from "../../../shared/protocol/api/manager-shapes.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { shuttingDownError } from "../errors.ts";
@@ -66,7 +67,7 @@ export class Agent {
       const check = (): void => {
         if (condition() || this.context.closing.aborted) finish();
       };
-      const timer = setTimeout(finish, timeoutMs);
+      const timer = setTimeout(finish, timerDelay(timeoutMs));
       this.#waiters.add(check);
       check();
     });

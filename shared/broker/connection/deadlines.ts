@@ -5,6 +5,7 @@
  * 1. A callback never runs early, and runs at most a millisecond or two late.
  * 2. The timer does not keep the process alive. The connection does that.
  */
+import { timerDelay } from "../../async/wait.ts";
 type Deadline = { readonly at: number; readonly onTimeout: () => void };
 
 export type Deadlines = {
@@ -18,7 +19,7 @@ export function createDeadlines(): Deadlines {
   const schedule = (at: number, now: number): void => {
     if (alarm !== undefined && alarm.at <= at) return;
     clearTimeout(alarm?.timer);
-    alarm = { at, timer: setTimeout(expire, Math.ceil(at - now)).unref() };
+    alarm = { at, timer: setTimeout(expire, timerDelay(Math.ceil(at - now))).unref() };
   };
   const expire = (): void => {
     alarm = undefined;

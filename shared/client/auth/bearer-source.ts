@@ -13,6 +13,7 @@
  *    the grant may be restored.
  */
 import { backoffDelay } from "../../async/backoff.ts";
+import { setLongTimeout } from "../../async/wait.ts";
 import type { CredentialProvider, CredentialFailure } from "../../broker/connection/credential-provider.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { type ExchangedBearer, retryAfterMs } from "./exchange.ts";
@@ -263,10 +264,7 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
 const SYSTEM_CLOCK: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
-  after: (ms, run) => {
-    const timer = setTimeout(run, ms);
-    return () => clearTimeout(timer);
-  },
+  after: (ms, run) => setLongTimeout(run, ms),
 };
 
 const timeoutError = (ms: number): CotalError =>

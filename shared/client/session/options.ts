@@ -1,6 +1,7 @@
 /** Options for `connect`, and their defaults. */
 import type { ReconnectPolicy } from "../../broker/connection/connect.ts";
 import type { TlsOptions } from "@nats-io/transport-node";
+import { timerDelay } from "../../async/wait.ts";
 import { badRequest } from "../../protocol/base/errors.ts";
 import { HEARTBEAT_MS } from "../../protocol/chat/presence.ts";
 import { type JoinLink, parseJoinLink } from "../../protocol/chat/join-link.ts";
@@ -53,6 +54,15 @@ export const DEFAULT_LIMITS: Limits = {
   heartbeatMs: HEARTBEAT_MS,
   probeTimeoutMs: 2000,
 };
+
+/** Applies the defaults, and caps each time at the longest that a timer supports. */
+export function resolveLimits(overrides: Partial<Limits> = {}): Limits {
+  const limits = { ...DEFAULT_LIMITS, ...overrides };
+  for (const name of Object.keys(limits) as (keyof Limits)[]) {
+    if (name.endsWith("Ms")) limits[name] = timerDelay(limits[name]);
+  }
+  return limits;
+}
 
 /** Options for `connect`. Give either `servers` or `link`. */
 export type SessionOptions = {

@@ -28,7 +28,7 @@ import type { InboxItem } from "../inbox/item.ts";
 import { createInboxConsumers } from "../inbox/consumers.ts";
 import { createMemberships } from "../channels/memberships.ts";
 import { createMailbox } from "../inbox/mailbox.ts";
-import { DEFAULT_LIMITS, type Limits, type SessionOptions, resolveTarget } from "./options.ts";
+import { type Limits, type SessionOptions, resolveLimits, resolveTarget } from "./options.ts";
 import { createPresence } from "../presence/presence.ts";
 import { probePlane } from "../presence/liveness-probe.ts";
 import { createDeliveryStatus } from "../publish/delivery-status.ts";
@@ -58,7 +58,7 @@ import { rememberBroker } from "./broker-address.ts";
 export async function connect(options: SessionOptions): Promise<Session> {
   const random = pooledRandom();
   const target = resolveTarget(options);
-  const limits: Limits = { ...DEFAULT_LIMITS, ...options.limits };
+  const limits: Limits = resolveLimits(options.limits);
   const events = createEvents(options.onEvent);
   let handleStatus: ((status: ConnectionStatus) => void) | undefined;
   const connectOptions = {

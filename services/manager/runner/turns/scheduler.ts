@@ -6,6 +6,7 @@
  * 2. Role requests are fetched only while the agent is idle. A paused agent returns the one it holds.
  */
 import { backoffDelay } from "../../../../shared/async/backoff.ts";
+import { timerDelay } from "../../../../shared/async/wait.ts";
 import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { reachedLimit } from "./limits.ts";
@@ -89,7 +90,8 @@ export class Scheduler {
       return this.#start(turn, () => turn.run());
     }
     const wakeAt = delay?.until ?? next?.dueAt ?? Infinity;
-    if (wakeAt !== Infinity) this.#timer = setTimeout(() => this.#advance(), Math.max(0, wakeAt - Date.now()));
+    if (wakeAt !== Infinity)
+      this.#timer = setTimeout(() => this.#advance(), timerDelay(Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
     status.set({ state: isPaused ? "paused" : delay === undefined ? "idle" : "working", reason: delay?.reason });
