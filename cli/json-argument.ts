@@ -1,5 +1,6 @@
 /** Parsers for JSON and duration options. */
 import { readStdinText, readTextFile } from "../shared/files/text.ts";
+import { inexactNumberOffset } from "../shared/protocol/base/exact-json.ts";
 import { UsageError } from "./exit.ts";
 import { parseDuration } from "../shared/language/library/duration.ts";
 
@@ -20,9 +21,6 @@ export async function jsonArgument(option: string, value: string | undefined): P
   return parseUserJson(readTextFile(file), file);
 }
 
-/** Matches each string and number of valid JSON, and captures the numbers. */
-const SCALAR = /"[^"\\]*(?:\\.[^"\\]*)*"|(-?\d[\d.eE+-]*)/g;
-
 /** Parses JSON that a user wrote. Rejects a number that would be changed by reading it, such as a 64-bit id. */
 export function parseUserJson(text: string, source: string, syntaxHint = "correct it and try again"): unknown {
   let value: unknown;
@@ -34,18 +32,13 @@ export function parseUserJson(text: string, source: string, syntaxHint = "correc
       next: commonMistake(text.slice(0, offset), text.slice(offset)) ?? syntaxHint,
     });
   }
-  for (const { 1: number, index } of text.matchAll(SCALAR)) {
-    if (number === undefined || isExact(number)) continue;
+  const index = inexactNumberOffset(text);
+  if (index !== undefined) {
     throw new UsageError(`${source} has a number at ${position(text, index)} that is too large to send exactly`, {
       next: "write it as a string",
     });
   }
   return value;
-}
-
-function isExact(number: string): boolean {
-  const value = Number(number);
-  return Number.isFinite(value) && (/[.eE]/.test(number) || Number.isSafeInteger(value) || String(value) === number);
 }
 
 /** V8 omits the position from some syntax errors, so this searches for the longest prefix that only ends too early. */

@@ -1,7 +1,9 @@
 /** Checks a hosted endpoint's records and events against its contract before they are sent. */
 import type { z } from "zod";
 import { badRequest } from "../protocol/base/errors.ts";
+import { assertExactJson, formatPath } from "../protocol/base/exact-json.ts";
 import type { ClusterDeclaration, SchemaDeclaration } from "../protocol/contract/declare.ts";
+import { parseOutgoing } from "../serve/user-schema/values.ts";
 
 /** Throws unless one of the clusters lists the declaration. */
 export function declaringCluster(
@@ -17,8 +19,13 @@ export function declaringCluster(
   );
 }
 
-export function assertMatches(schema: z.ZodType, value: unknown, label: string): void {
-  const issue = schema.safeParse(value).error?.issues[0];
-  if (issue !== undefined)
-    throw badRequest(`${[label, ...issue.path].join(".")}: ${issue.message}`, "see the declared schema");
+/** Returns the value to store: without undeclared fields, and with defaults. */
+export async function parseDeclared(schema: z.ZodType, value: unknown, label: string): Promise<unknown> {
+  const { data, error } = await parseOutgoing(schema, value);
+  const issue = error?.issues[0];
+  if (issue !== undefined) {
+    throw badRequest(`${formatPath(label, issue.path)}: ${issue.message}`, "see the declared schema");
+  }
+  assertExactJson(data, label);
+  return data ?? null;
 }

@@ -14,7 +14,7 @@ import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, type EndpointEvent } from "../pr
 import { planeSubject } from "../protocol/endpoint/planes.ts";
 import { declaredEventTopic } from "../protocol/records/events.ts";
 import { assertStorable } from "../protocol/records/storable.ts";
-import { assertMatches, declaringCluster } from "./declared.ts";
+import { declaringCluster, parseDeclared } from "./declared.ts";
 
 /** Publishes an event that is listed in a cluster's `events`, and resolves with its sequence once it is stored. */
 export type Emit = <Schema extends z.ZodType>(
@@ -32,10 +32,10 @@ type Publisher = {
 };
 
 export function createEmit({ space, instance, clusters, nc, stopping }: Publisher): Emit {
-  return async (event, data) => {
+  return async (event, value) => {
     const topic = declaredEventTopic(declaringCluster(clusters, "events", event).urn, event.name);
-    assertMatches(event.schema, data, event.name);
-    const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data: data ?? null } satisfies EndpointEvent);
+    const data = await parseDeclared(event.schema, value, event.name);
+    const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data } satisfies EndpointEvent);
     if (body.length > MAX_RECORD_BYTES) throw badRequest(`the event exceeds the limit of ${MAX_RECORD_BYTES} bytes`);
     assertStorable(parseJson(body));
     const subject = planeSubject(space, { plane: "epe", ...instance, topic });

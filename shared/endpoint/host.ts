@@ -18,9 +18,8 @@ import { ProvisionerCommand } from "../grants/commands.ts";
 import { inboxPrefix } from "../protocol/base/broker-subjects.ts";
 import { type CotalError, ErrorCode, RETRY_AFTER, badRequest, toCotalError } from "../protocol/base/errors.ts";
 import { generateNonce } from "../protocol/base/principals.ts";
-import { type Contract, compileContract } from "../protocol/contract/contract.ts";
+import type { Contract } from "../protocol/contract/contract.ts";
 import type { ClusterDeclaration } from "../protocol/contract/declare.ts";
-import { createValidators } from "../protocol/contract/validators.ts";
 import type { BodyTarget } from "../protocol/endpoint/envelope.ts";
 import { type Caller, EndpointName } from "../protocol/endpoint/grammar.ts";
 import { RegisterAnswer, type ServeCredential } from "../protocol/api/provisioner-shapes.ts";
@@ -31,6 +30,7 @@ import { newKey } from "../trust/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../client/checkpoints/checkpoints.ts";
+import { compileUserContract } from "../serve/user-schema/contract.ts";
 import { type Emit, createEmit } from "./events.ts";
 import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
 import { handleCheck } from "./handle-check.ts";
@@ -86,7 +86,7 @@ const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 
 /** Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability. */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
-  const contract = compileContract(hosted.clusters, createValidators());
+  const contract = compileUserContract(hosted.clusters);
   const session = await connect({ presence: false, ...options });
   try {
     return await registerAndServe(options, session, hosted, contract);

@@ -7,7 +7,7 @@ import { StateCommand } from "../protocol/api/state-contract.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import type { ClusterDeclaration } from "../protocol/contract/declare.ts";
 import { EndpointName } from "../protocol/endpoint/names.ts";
-import { assertMatches, declaringCluster } from "./declared.ts";
+import { declaringCluster, parseDeclared } from "./declared.ts";
 
 /** A kind of record. List it in a cluster's `attributes`. */
 export type RecordDeclaration<Spec = unknown, Status = unknown> = {
@@ -60,8 +60,7 @@ export function openRecords<Spec, Status>(
   };
   const write = async (op: "spec" | "status", value: unknown, args: object): Promise<Typed> => {
     if (value === undefined) throw badRequest(`the ${op} of a record must be a JSON value`);
-    assertMatches(kind[op], value, op);
-    return EndpointRecord.parse(await send({ op, value, ...args })) as Typed;
+    return EndpointRecord.parse(await send({ op, value: await parseDeclared(kind[op], value, op), ...args })) as Typed;
   };
   return {
     get: async (id) => (await send({ op: "get", id })) as Typed | undefined,

@@ -3,6 +3,8 @@ import { z } from "zod";
 import type { CallTarget } from "../client/rpc/call-target.ts";
 import type { Session } from "../client/session/types.ts";
 import { badRequest } from "../protocol/base/errors.ts";
+import { inexactNumberOffset } from "../protocol/base/exact-json.ts";
+import { parseJson } from "../protocol/base/json.ts";
 import { dotForm } from "../protocol/base/principals.ts";
 import type { SchemaClosure } from "../protocol/contract/closure.ts";
 import { AuthzMode } from "../protocol/endpoint/grammar.ts";
@@ -78,11 +80,13 @@ function schemasOf({ root, members }: SchemaClosure): unknown {
 }
 
 function parseArguments(text: string): unknown {
-  try {
-    return text === "" ? undefined : JSON.parse(text);
-  } catch {
+  if (text === "") return undefined;
+  const args = parseJson(text);
+  if (args === undefined)
     throw badRequest("args is not valid JSON", "see the command's input schema with cotal_describe");
-  }
+  const offset = inexactNumberOffset(text);
+  if (offset === undefined) return args;
+  throw badRequest(`args has a number at offset ${offset} that is too large to send exactly`, "write it as a string");
 }
 
 async function resolveCallTarget(session: Session, target: string): Promise<CallTarget> {

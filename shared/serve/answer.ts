@@ -6,11 +6,9 @@
  *    is current, the arguments, then the endpoint's `guard` hook. The handler runs only if all pass.
  * 2. An error's outcome is `not-executed` before the handler and `executed` after it. An error from the handler keeps
  *    the outcome that the handler gave it.
- * 3. Input and output are each validated once, with the Zod schema behind the published JSON Schema. Zod may be
- *    stricter than the published schema, but never looser.
+ * 3. Input and output are each validated once, with the Zod schema behind the published JSON Schema.
  * 4. A result that violates the contract is replaced by an `internal` error with outcome `executed`.
  */
-import type { z } from "zod";
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError, withOutcome } from "../protocol/base/errors.ts";
 import { dotForm } from "../protocol/base/principals.ts";
 import { type TrustedView, describeFor } from "../protocol/contract/descriptor.ts";
@@ -31,6 +29,7 @@ import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
 import { withTimeout } from "../async/wait.ts";
 import { presentsHandle } from "../protocol/signed/handles.ts";
 import { artifactRefused } from "../protocol/signed/refusals.ts";
+import { parseArgs, parseResult } from "./payloads.ts";
 
 /** An endpoint instance and the commands it serves. */
 export type Responder = {
@@ -123,7 +122,7 @@ async function describeEndpoint(responder: Responder, caller: Caller): Promise<u
 
 async function run(
   responder: Responder,
-  { compiled: { declaration }, handle }: ServedCommand,
+  { compiled, handle }: ServedCommand,
   checked: CheckedRequest,
   progress: Progress,
 ): Promise<unknown> {
@@ -133,17 +132,16 @@ async function run(
     await responder.checkTarget(target, caller);
     if (performance.now() >= end) throw deadlinePassed();
   }
-  const args = readArgs(declaration.input, request.args);
+  const args = await parseArgs(compiled, request.args);
   const call = new LazyCallContext(checked, end);
   if (responder.guard !== undefined) {
-    await responder.guard(declaration.name, args, call);
+    await responder.guard(compiled.declaration.name, args, call);
     if (performance.now() >= end) throw deadlinePassed();
   }
   progress.stage = DispatchStage.InHandler;
   const data = await handle(args as never, call);
   progress.stage = DispatchStage.AfterHandler;
-  checkResult(declaration.output, data);
-  return data;
+  return parseResult(compiled, data);
 }
 
 /** Creates `signal` lazily: most handlers never use it, and its timer would outlive the request. */
@@ -169,39 +167,6 @@ class LazyCallContext implements CallContext {
   get signal(): AbortSignal {
     return (this.#signal ??= AbortSignal.timeout(Math.max(0, Math.ceil(this.#end - performance.now()))));
   }
-}
-
-/** Missing arguments count as `null`. */
-export function readArgs(shape: z.ZodType | undefined, args: unknown): unknown {
-  if (shape === undefined) {
-    if (args === undefined || args === null) return undefined;
-    throw badRequest("this command takes no arguments", "omit args");
-  }
-  const parsed = shape.safeParse(args ?? null);
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
-  throw badRequest(
-    `${["args", ...(issue?.path ?? [])].join(".")}: ${issue?.message ?? ""}`,
-    "see the command's input schema",
-  );
-}
-
-/** Validates a handler's result. The error names the invalid field but does not reveal its value. */
-export function checkResult(shape: z.ZodType | undefined, data: unknown): void {
-  if (shape === undefined) {
-    if (data !== undefined && data !== null) throw invalidResult("data", "the command declares no output");
-    return;
-  }
-  const parsed = shape.safeParse(data ?? null);
-  if (parsed.success) return;
-  const issue = parsed.error.issues[0];
-  throw invalidResult(["data", ...(issue?.path ?? [])].join("."), issue?.code ?? "");
-}
-
-function invalidResult(where: string, what: string): CotalError {
-  return new CotalError(ErrorCode.Internal, `the result violates the contract at ${where}: ${what}`, {
-    next: "the command ran; report this to the endpoint's operator",
-  });
 }
 
 function errorAtStage(error: CotalError, stage: DispatchStage): CotalError {

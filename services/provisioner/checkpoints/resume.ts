@@ -10,6 +10,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/bas
 import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
 import type { CompiledSchema } from "../../../shared/protocol/contract/compile.ts";
+import { orEmptyObject } from "../../../shared/protocol/contract/precheck.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
 import { Scope } from "../../../shared/protocol/endpoint/views.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
@@ -30,6 +31,9 @@ import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.t
 
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;
+
+/** More than the usual budget, because this may be the only check of an answer. */
+const ANSWER_BUDGET_MS = 100;
 
 const validators = createValidators();
 
@@ -92,7 +96,9 @@ async function assertMayAnswer(
 }
 
 function assertMatches(schema: unknown, value: unknown): void {
-  const problems = schema === undefined ? [] : compileAnswerSchema(schema).check(value);
+  if (schema === undefined) return;
+  const compiled = compileAnswerSchema(schema);
+  const problems = compiled.check(orEmptyObject(compiled, value), ANSWER_BUDGET_MS);
   if (problems.length === 0) return;
   const list = problems.map(({ path, message }) => `${path || "the value"} ${message}`).join("; ");
   throw badRequest(

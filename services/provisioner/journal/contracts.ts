@@ -12,13 +12,14 @@ import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/protocol/contract/closure.ts";
 import type { CommandDocument } from "../../../shared/protocol/contract/documents.ts";
+import { orEmptyObject, precheck } from "../../../shared/protocol/contract/precheck.ts";
 import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
 import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
 import { endpointToken } from "../../../shared/protocol/endpoint/names.ts";
 import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
 import { RegistrationSpec } from "../../../shared/protocol/ledger/service-rows.ts";
-import { readArgs } from "../../../shared/serve/answer.ts";
+import { readArgs } from "../../../shared/serve/payloads.ts";
 import { batchReads } from "./batch-reads.ts";
 
 export type RegisteredCommand = {
@@ -49,7 +50,8 @@ export function createContracts({ store, space }: FactReader): Contracts {
     const hasSchema = document.class === "journal" && document.inputDigest !== VOID.digest;
     const input = hasSchema ? await fetchSchemaClosure(document.inputDigest, fetch) : VOID;
     const checkArgs = (args: unknown): void => {
-      const [problem] = validators.of(input).check(args);
+      const schema = validators.of(input);
+      const [problem] = precheck(schema, orEmptyObject(schema, args));
       if (problem !== undefined) throw badRequest(`args${problem.path} ${problem.message}`);
     };
     return { document, checkArgs };

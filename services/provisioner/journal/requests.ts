@@ -23,7 +23,7 @@ import {
   goalCommandFilters,
   parseExecutorRequest,
 } from "../../../shared/protocol/journal/subjects.ts";
-import { readArgs } from "../../../shared/serve/answer.ts";
+import { readArgs } from "../../../shared/serve/payloads.ts";
 import { DESCRIBE_CONTRACT } from "../../../shared/serve/command-table.ts";
 import { send } from "../../../shared/serve/send.ts";
 import { cancelGoal } from "./cancel.ts";

@@ -10,6 +10,7 @@ import {
 import { StateCommand } from "../../protocol/api/state-contract.ts";
 import { canonicalDigest, digestHex } from "../../protocol/base/canonical.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
+import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import type { Call } from "../rpc/caller.ts";
 
@@ -68,6 +69,7 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
   };
   const answer = async (ref: CheckpointRef | string, response: CheckpointResponse = {}): Promise<Checkpoint> => {
     const { endpoint, token } = typeof ref === "string" ? await get(ref) : ref;
+    assertExactJson(response.value, "value");
     return Checkpoint.parse((await send({ ...response, op: "answer", endpoint, token })).checkpoints[0]);
   };
   return { list, get, approve: answer, deny: (ref, response) => answer(ref, { ...response, deny: true }) };

@@ -14,6 +14,7 @@ import {
 } from "../../protocol/api/checkpoint-shapes.ts";
 import { StateCommand } from "../../protocol/api/state-contract.ts";
 import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
+import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import { dotForm } from "../../protocol/base/principals.ts";
 import { type Caller, EndpointName } from "../../protocol/endpoint/grammar.ts";
 import { derivedId } from "../../protocol/records/checkpoint-rows.ts";
@@ -82,7 +83,10 @@ export function createCheckpoints({
     closing: closing.signal,
   });
   return {
-    create: (request) => change({ ...request, op: "create" }),
+    create: async (request) => {
+      assertExactJson(request.approval?.details, "approval.details");
+      return change({ ...request, op: "create" });
+    },
     get: (token) => retried({ op: "get", token }),
     wait,
     sleepUntil: async (token, deadline, signal) => {
@@ -92,6 +96,7 @@ export function createCheckpoints({
     extend: (token, deadline) => change({ op: "extend", token, deadline }),
     cancel: (token) => change({ op: "cancel", token }),
     resume: async (token, { by: { principal, uid }, ...response }) => {
+      assertExactJson(response.value, "value");
       const by = { id: dotForm(principal), lifecycleUid: uid };
       return Checkpoint.parse((await limit(send, { ...response, op: "resume", token, by })).checkpoint);
     },

@@ -3,6 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { backoffDelay } from "../../async/backoff.ts";
 import { GOAL_DETAIL, type GoalAnswer, type GoalArgs, GoalStatus } from "../../protocol/api/goal-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../protocol/base/errors.ts";
+import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, replyError } from "../../protocol/endpoint/envelope.ts";
 import { Route } from "../../protocol/endpoint/request-subject.ts";
 import { GoalCommand, type Submitter, progressFilter } from "../../protocol/journal/subjects.ts";
@@ -114,6 +115,7 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
     },
     cancel: async ({ mode } = {}) => GoalStatus.parse(await send(GoalCommand.Cancel, { goalId: id, mode })),
     resume: async ({ checkpoint, ...answer } = {}) => {
+      assertExactJson(answer.value, "value");
       const token = checkpoint ?? (await read()).status.checkpoint;
       if (token !== undefined) return void (await send(GoalCommand.Resume, { ...answer, token }));
       const next = `see its state with cotal goal show ${id}`;

@@ -8,7 +8,7 @@ import { createValidators } from "../../protocol/contract/validators.ts";
 import { DESCRIBE } from "../../protocol/endpoint/names.ts";
 import { createArtifacts } from "../rpc/artifacts.ts";
 import type { Call } from "../rpc/caller.ts";
-import { checkArgs } from "../rpc/endpoint-client.ts";
+import { checkArgs } from "../rpc/payloads.ts";
 import { readEndpoints } from "../rpc/registry.ts";
 import { type VerifiedCommand, createResolver } from "../rpc/resolve.ts";
 import { type GoalsOptions, builtinAction, createGoals } from "./goals.ts";
@@ -66,13 +66,18 @@ function createActionResolver(call: Call) {
       args: unknown,
       deadlineMs: number,
     ): Promise<VerifiedCommand["command"]> => {
+      const check = (resolved: VerifiedCommand): VerifiedCommand["command"] => {
+        checkArgs(validators, resolved, args, `${endpoint} ${name}`);
+        return resolved.command;
+      };
       const cached = resolver.ready(endpoint, name);
-      if (cached !== undefined && validators.of(cached.input).check(args).length === 0) return cached.command;
-      // Arguments that fail the cached schema may be valid under a newer one.
-      if (cached !== undefined) resolver.forget(endpoint);
-      const { command, input } = await resolver.command(endpoint, name, deadlineMs);
-      checkArgs(validators, input, args, `${endpoint} ${name}`);
-      return command;
+      try {
+        if (cached !== undefined) return check(cached);
+      } catch {
+        // Arguments that fail the cached schema may be valid under a newer one.
+        resolver.forget(endpoint);
+      }
+      return check(await resolver.command(endpoint, name, deadlineMs));
     },
   };
 }

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Every command except `describe` carries the digests of fetched and verified schemas. Arguments are validated
- *    before sending, and replies before returning.
+ *    before sending, and replies before returning (`payloads.ts`).
  * 2. A rejected reply keeps its outcome: data that fails validation still came from a handler that ran.
  * 3. Retries are opt-in and follow `retry.ts`. The exception is an error which proves that nothing ran and suggests a
  *    stale cache (a changed contract or incarnation, or arguments that fail the cached schema). The client then
@@ -11,6 +11,7 @@
  * 4. A peer that advertises no protocol version cannot be targeted (§6).
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { timerDelay } from "../../async/wait.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm, isLifecycleUid } from "../../protocol/base/principals.ts";
 import { type Validators, createValidators } from "../../protocol/contract/validators.ts";
@@ -20,8 +21,10 @@ import { DESCRIBE, Route } from "../../protocol/endpoint/grammar.ts";
 import type { RouteTo } from "../../protocol/endpoint/request-subject.ts";
 import type { ListedEndpoint } from "../../protocol/api/reads-shapes.ts";
 import { createArtifacts } from "./artifacts.ts";
+import { askBound } from "./bound-call.ts";
 import { type Call, type CallResult, callOn, resultOf } from "./caller.ts";
 import { type CallTarget, encodeTarget } from "./call-target.ts";
+import { checkArgs, replyViolation } from "./payloads.ts";
 import type { Rail } from "./rail.ts";
 import { type RailRequest, checkDeadline } from "./request.ts";
 import { readEndpoints, assertSameProtocol } from "./registry.ts";
@@ -131,11 +134,10 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     args: unknown,
     { target, traceparent, bind, requestId, auth }: CommandOptions,
   ): Promise<RailRequest> => {
-    const { command, input } = resolved;
+    const { command } = resolved;
     checkClass(endpoint, resolved);
     const addressed = encodeTarget(command, target);
     if (addressed.who !== undefined) await checkPeer(options, addressed.who);
-    checkArgs(validators, input, args, `${endpoint} ${command.name}`);
     return {
       address: {
         ...to,
@@ -144,23 +146,13 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         ...(addressed.block === undefined ? {} : { target: addressed.block }),
       },
       digests: { inputDigest: command.inputDigest, outputDigest: command.outputDigest },
-      args,
+      args: checkArgs(validators, resolved, args, `${endpoint} ${command.name}`),
       ...(addressed.body === undefined ? {} : { target: addressed.body }),
       ...(bind === undefined ? {} : { bind: bind === "described" ? resolved.by : bind }),
       ...(traceparent === undefined ? {} : { traceparent }),
       ...(auth === undefined ? {} : { auth }),
       ...(requestId === undefined ? {} : { id: requestId }),
     };
-  };
-
-  const validateOutput = ({ output }: VerifiedCommand, label: string, data: unknown): CotalError | undefined => {
-    const [problem] = validators.of(output).check(data);
-    if (problem === undefined) return undefined;
-    return new CotalError(
-      ErrorCode.ContractMismatch,
-      `the reply from ${label} does not match its contract: ${problem.path || "/"} ${problem.message}`,
-      { outcome: Outcome.Executed, next: "the command ran; report this to the endpoint's operator" },
-    );
   };
 
   const client: EndpointClient = {
@@ -180,9 +172,10 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         const request = await prepare(endpoint, contract, routeTo(callOptions), args, callOptions);
         const left = Math.max(1, Math.floor(deadline - clock.now()));
         const hasAttemptTimeout = retry && attemptMs !== undefined && contract.command.effect === "read";
-        const response = await rail.ask(request, hasAttemptTimeout ? Math.min(left, attemptMs) : left);
+        const waitMs = hasAttemptTimeout ? Math.min(left, attemptMs) : left;
+        const response = await (request.bind ? askBound(rail, request, waitMs) : rail.ask(request, waitMs));
         const result = resultOf(response);
-        const error = validateOutput(contract, `${endpoint} ${command}`, result.data);
+        const error = replyViolation(validators, contract, result.data, `${endpoint} ${command}`);
         if (error !== undefined) throw error;
         return result;
       };
@@ -227,9 +220,9 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         request,
         expected,
         deadlineMs: left(),
-        graceMs,
+        graceMs: timerDelay(graceMs),
         registry: () => client.endpoints(endpoint, READ_TIMEOUT_MS),
-        check: (data) => validateOutput(resolved, `${endpoint} ${command}`, data),
+        check: (data) => replyViolation(validators, resolved, data, `${endpoint} ${command}`),
       });
     },
     liveness: async (endpoint, instance) => {
@@ -263,16 +256,6 @@ function checkClass(endpoint: string, { command }: VerifiedCommand): void {
     outcome: Outcome.NotExecuted,
     next: "commands of this class must be submitted: use cotal submit or session.submit",
   });
-}
-
-export function checkArgs(validators: Validators, input: VerifiedCommand["input"], args: unknown, label: string): void {
-  const problems = validators.of(input).check(args);
-  if (problems.length === 0) return;
-  const summary = problems.map(({ path, message }) => `${path || "/"} ${message}`).join("; ");
-  throw badRequest(
-    `invalid arguments for ${label}: ${summary}`,
-    "run cotal describe ENDPOINT COMMAND to see its input schema",
-  );
 }
 
 async function checkPeer({ peer }: EndpointClientOptions, target: Principal): Promise<void> {

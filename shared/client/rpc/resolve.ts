@@ -11,6 +11,7 @@
  * 4. Every error has the outcome "not executed", because the command itself was never sent.
  */
 import { LRUCache } from "lru-cache";
+import { timerDelay } from "../../async/wait.ts";
 import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { type FetchArtifact, Manifest } from "../../protocol/contract/closure.ts";
 import { type Descriptor, readDescriptor } from "../../protocol/contract/descriptor.ts";
@@ -26,6 +27,8 @@ export type DescribedEndpoint = { readonly descriptor: Descriptor; readonly by: 
 export type VerifiedCommand = ResolvedCommand & {
   readonly by: Incarnation;
   readonly registrationRevision: number;
+  /** Digests of the schemas that only the endpoint can validate with. */
+  readonly approximateSchemas?: readonly string[] | undefined;
 };
 
 export type ResolverOptions = {
@@ -86,6 +89,7 @@ export function createResolver({ describe, fetch, maxCached = MAX_CACHED_ENDPOIN
       ...resolved,
       by,
       registrationRevision: descriptor.registrationRevision,
+      approximateSchemas: descriptor.approximateSchemas,
     }));
     entry.commands.set(name, promise);
     promise.then(
@@ -152,7 +156,7 @@ function within<T>(pending: Promise<T>, label: string, deadlineMs: number): Prom
     const timer = setTimeout(() => {
       const { code, message } = callTimeoutError(label, deadlineMs);
       reject(notExecuted(code, message, "the command was not sent; try again, or check the service with cotal status"));
-    }, deadlineMs);
+    }, timerDelay(deadlineMs));
     void pending.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

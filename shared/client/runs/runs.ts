@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { pause } from "../../async/wait.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../protocol/base/errors.ts";
+import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import type { CommandName } from "../../protocol/contract/declare.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import { WORKFLOW_CLUSTER } from "../../protocol/run/contract.ts";
@@ -25,6 +26,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     reply: S,
     deadlineMs = DEADLINE_MS,
   ): Promise<z.output<S>> => {
+    assertExactJson(args, "args");
     const parsed = reply.safeParse((await session.call(EndpointName.Workflow, command, args, { deadlineMs })).data);
     if (parsed.success) return parsed.data;
     throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {

@@ -13,7 +13,7 @@ import { Ajv2020, type ErrorObject, type KeywordCxt, _ } from "ajv/dist/2020.js"
 import { type Json, MAX_DEPTH, isBounded } from "../base/canonical.ts";
 import { CotalError } from "../base/errors.ts";
 import { type SchemaClosure } from "./closure.ts";
-import { SchemaLimit, contractInvalid } from "./limits.ts";
+import { SchemaLimit, atLocation, contractInvalid } from "./limits.ts";
 import { SPEND, meteredSchema } from "./metered-schema.ts";
 import { type CpuClock, type Meter, OverBudget, createMeter } from "./meter.ts";
 import { type BoundedPattern, compilePattern } from "./patterns.ts";
@@ -27,7 +27,7 @@ export type CompiledSchema = {
    * Returns the first few validation errors, or none if the value is valid. `undefined` is treated as `null`. Throws
    * `contract-invalid` if validation exceeds its budget.
    */
-  check(value: unknown): readonly Problem[];
+  check(value: unknown, budgetMs?: number): readonly Problem[];
   /** Estimated memory use in bytes. */
   readonly weight: number;
 };
@@ -61,10 +61,10 @@ export function compileClosure(closure: SchemaClosure, cpuMs: CpuClock): Compile
   const bytes = [...closure.members.values()].reduce((sum, member) => sum + member.bytes, 0);
   return {
     weight: CODE_BASE + bytes * CODE_PER_BYTE + patterns * SchemaLimit.patternStates,
-    check(value = null) {
+    check(value = null, budgetMs = SchemaLimit.validationMs) {
       if (!isBounded(value))
         return [{ path: "", message: `nests deeper than ${MAX_DEPTH}, or contains a non-finite number` }];
-      const valid = withinBudget("to validate a value", SchemaLimit.validationMs, (budget) => {
+      const valid = withinBudget("to validate a value", budgetMs, (budget) => {
         meter.begin(budget);
         return isValid(value);
       });
@@ -94,7 +94,7 @@ function buildMeteredValidator(closure: SchemaClosure, compileMeter: Meter, vali
   /** Replaces `RegExp` in Ajv with a linear-time matcher whose work counts against the budget. */
   function patternOf(source: string) {
     compileMeter.spend(1);
-    const pattern = patterns.get(source) ?? compilePattern(source);
+    const pattern = patterns.get(source) ?? atLocation(patternLocation(closure, source), () => compilePattern(source));
     patterns.set(source, pattern);
     const test = (text: string): boolean => {
       const steps = pattern.size * text.length;
@@ -138,6 +138,11 @@ function buildMeteredValidator(closure: SchemaClosure, compileMeter: Meter, vali
     },
     patterns: patterns.size,
   };
+}
+
+function patternLocation({ facts }: SchemaClosure, source: string): string {
+  const pointer = [...facts.values()].find(({ patterns }) => patterns.has(source))?.patterns.get(source);
+  return `the schema at ${JSON.stringify(`#${pointer ?? ""}`.slice(0, MAX_PATH))}`;
 }
 
 /** The cost of visiting a value, excluding its children. */

@@ -19,9 +19,9 @@ import {
   firstDuplicate,
 } from "./declare.ts";
 import { ClusterDocument, type CommandDocument, type ContractDocument, type NamedSchema } from "./documents.ts";
-import { contractInvalid } from "./limits.ts";
+import { atLocation, contractInvalid } from "./limits.ts";
 import type { Validators } from "./validators.ts";
-import { zodClosure } from "./zod-schema.ts";
+import { VOID, zodClosure } from "./zod-schema.ts";
 
 export type CompiledCommand = {
   readonly declaration: CommandDeclaration;
@@ -31,6 +31,8 @@ export type CompiledCommand = {
   readonly input: SchemaClosure;
   readonly output: SchemaClosure;
   readonly contractDigest: string;
+  /** Absent for built-in commands. */
+  readonly isUserDefined?: boolean;
 };
 
 export type CompiledCluster = { readonly document: ClusterDocument; readonly digest: string };
@@ -44,10 +46,16 @@ export type Contract = {
   readonly schemas: ReadonlyMap<string, SchemaClosure>;
   /** Unique and sorted by digest. */
   readonly artifacts: readonly Artifact[];
+  /** Digests of the schemas that reject some values which the endpoint accepts. */
+  readonly approximateSchemas?: readonly string[];
 };
 
 /** Compiles a contract. With `validators`, it also checks that every schema compiles and caches the results there. */
-export function compileContract(declarations: readonly ClusterDeclaration[], validators?: Validators): Contract {
+export function compileContract(
+  declarations: readonly ClusterDeclaration[],
+  validators?: Validators,
+  toClosure: (shape: z.ZodType, isSubmitted: boolean) => SchemaClosure = zodClosure,
+): Contract {
   const documents: Closure[] = [];
   const schemas = new Map<string, SchemaClosure>();
   const collect: ClosureCollector = {
@@ -56,12 +64,13 @@ export function compileContract(declarations: readonly ClusterDeclaration[], val
       documents.push(closure);
       return closure.digest;
     },
-    schema: (shape) => {
-      const closure = zodClosure(shape);
-      validators?.of(closure);
-      schemas.set(closure.digest, closure);
-      return closure;
-    },
+    schema: (label, shape, isSubmitted = false) =>
+      atLocation(label, () => {
+        const closure = shape === undefined ? VOID : toClosure(shape, isSubmitted);
+        validators?.of(closure);
+        schemas.set(closure.digest, closure);
+        return closure;
+      }),
   };
   const commands = declarations.flatMap((cluster) =>
     defineCluster(cluster).commands.map((command) => compileCommand(cluster.urn, command, collect)),
@@ -94,12 +103,13 @@ export function compileContract(declarations: readonly ClusterDeclaration[], val
 /** Builds closures and collects them for `artifacts`. */
 type ClosureCollector = {
   readonly document: (document: object) => string;
-  readonly schema: (shape: z.ZodType | undefined) => SchemaClosure;
+  /** `isSubmitted` marks the input of a `journal` command. */
+  readonly schema: (label: string, shape: z.ZodType | undefined, isSubmitted?: boolean) => SchemaClosure;
 };
 
 function compileCommand(cluster: string, declaration: CommandDeclaration, collect: ClosureCollector): CompiledCommand {
-  const input = collect.schema(declaration.input);
-  const output = collect.schema(declaration.output);
+  const input = collect.schema(`the input of ${declaration.name}`, declaration.input, declaration.class === "journal");
+  const output = collect.schema(`the output of ${declaration.name}`, declaration.output);
   const { name, class: kind, effect, modes, capability, traits = [], action, admissionCeiling } = declaration;
   const document: CommandDocument = {
     name,
@@ -125,7 +135,7 @@ export function contractDocument(urn: string, command: CommandDocument): Contrac
 
 function clusterDocument(cluster: ClusterDeclaration, commands: readonly CompiledCommand[], collect: ClosureCollector) {
   const named = (list: readonly SchemaDeclaration[] = []): NamedSchema[] =>
-    list.map(({ name, schema }) => ({ name, schemaDigest: collect.schema(schema).digest })).toSorted(byName);
+    list.map(({ name, schema }) => ({ name, schemaDigest: collect.schema(name, schema).digest })).toSorted(byName);
   return ClusterDocument.parse({
     urn: cluster.urn,
     revision: cluster.revision,

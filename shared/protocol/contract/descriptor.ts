@@ -32,6 +32,8 @@ export const Descriptor = z.looseObject({
   registrationRevision: count,
   clusters: z.array(z.looseObject({ urn: Urn, revision: count, digest })),
   commands: z.array(DescribedCommand),
+  /** Digests of the schemas that reject some values which the endpoint accepts. Callers do not validate with them. */
+  approximateSchemas: z.array(digest).optional(),
 });
 export type Descriptor = z.infer<typeof Descriptor>;
 
@@ -70,6 +72,7 @@ function fullDescriptor({ endpoint, registrationRevision, contract }: Descriptor
       cluster,
       contractDigest,
     })),
+    ...(contract.approximateSchemas && { approximateSchemas: [...contract.approximateSchemas] }),
   };
 }
 

@@ -1,11 +1,11 @@
 /**
  * The JSON Schema 2020-12 keywords allowed in contracts.
  *
- * Unlisted keywords are rejected. Ignoring them would hide typos such as `minimun` and let validators disagree. These
- * are excluded on purpose:
+ * Unlisted keywords are rejected unless they start with `x-`. Ignoring them would hide typos such as `minimun` and let
+ * validators disagree. These are excluded on purpose:
  * - `$id`, `$anchor`, `$dynamicRef`, `$dynamicAnchor` and `$vocabulary`: artifacts are identified by digest, and other
  *   names would make references ambiguous.
- * - `contentSchema`, and keywords of older drafts such as `definitions` and `dependencies`.
+ * - Keywords of older drafts such as `definitions` and `dependencies`.
  *
  * As in 2020-12, `format` and the `content…` keywords are annotations only, so results do not depend on which formats a
  * validator knows.
@@ -116,10 +116,25 @@ export const KEYWORDS: Readonly<Record<string, Keyword>> = {
   format: annotation(isShortString),
   contentEncoding: annotation(isShortString),
   contentMediaType: annotation(isText),
+  contentSchema: annotation(isSchema),
+
+  // From OpenAPI.
+  discriminator: annotation(isAny),
+  example: annotation(isAny),
+  externalDocs: annotation(isAny),
+  // Pydantic emits these for bounds that apply after a validator.
+  gt: annotation(isAny),
+  ge: annotation(isAny),
+  lt: annotation(isAny),
+  le: annotation(isAny),
+  multiple_of: annotation(isAny),
 };
+
+const EXTENSION = annotation(isAny);
 
 /** Returns a keyword's definition, or `undefined` if it is not allowed. */
 export function keyword(name: string): Keyword | undefined {
+  if (name.startsWith("x-")) return EXTENSION;
   return Object.hasOwn(KEYWORDS, name) ? KEYWORDS[name] : undefined;
 }
 

@@ -40,3 +40,13 @@ export function contractInvalid(message: string, next?: string, cause?: unknown)
     ...(cause === undefined ? {} : { cause }),
   });
 }
+
+/** Adds a location to the message of any `contract-invalid` error that `run` throws. */
+export function atLocation<T>(location: string, run: () => T): T {
+  try {
+    return run();
+  } catch (thrown) {
+    if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.ContractInvalid) throw thrown;
+    throw contractInvalid(`${location}: ${thrown.message}`, thrown.next, thrown.cause);
+  }
+}

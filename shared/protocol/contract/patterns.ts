@@ -2,8 +2,8 @@
  * Matches schema patterns in linear time.
  *
  * Patterns are ECMA-262 with the `u` flag. JavaScript's engine can take exponential time on one like `^(a+)+$`, and
- * such patterns are hard to detect, so all patterns run on RE2. Lookaround, backreferences and repetition counts over
- * 1000 are rejected.
+ * such patterns are hard to detect, so all patterns run on RE2. Backreferences, repetition counts over 1000 and
+ * lookaround are rejected, except for lookahead directly after a leading `^`.
  *
  * Invariants
  * 1. An accepted pattern keeps its ECMA-262 meaning. Syntax that RE2 reads differently is rewritten first: `.`, `\s`,
@@ -12,6 +12,7 @@
  */
 import { RE2Set } from "re2js";
 import { SchemaLimit, contractInvalid } from "./limits.ts";
+import { readPattern } from "./pattern-dialects.ts";
 import { toRe2 } from "./re2-syntax.ts";
 
 export type BoundedPattern = {
@@ -25,25 +26,51 @@ export function compilePattern(source: string): BoundedPattern {
   if (source.length > SchemaLimit.patternLength) {
     throw invalidPattern(source, `is longer than ${SchemaLimit.patternLength} characters`);
   }
-  checkSyntax(source);
-  const automaton = new RE2Set(RE2Set.UNANCHORED, 0, SchemaLimit.patternStates);
+  const { ignoreCase, conditions } = readPattern(source);
+  const cacheBytes = Math.floor(SchemaLimit.patternStates / conditions.length);
+  let size = 0;
+  const tests = conditions.map(({ source: part, expected }) => {
+    // RE2 checks the names of Unicode properties, some of which JavaScript spells differently.
+    if (!isValidSyntax(part.replace(/(\\[pP])\{[A-Za-z][\w=]*\}/g, "$1{L}"))) {
+      throw invalidPattern(source, "is not a valid ECMA-262 regular expression");
+    }
+    const automaton = new RE2Set(RE2Set.UNANCHORED, 0, cacheBytes);
+    try {
+      automaton.add(`${ignoreCase ? "(?i)" : ""}${toRe2(part)}`);
+      automaton.compile();
+    } catch (thrown) {
+      throw invalidPattern(source, "can't be matched in bounded time", thrown);
+    }
+    size += automaton.prog.numInst();
+    if (size > SchemaLimit.patternProgram) throw invalidPattern(source, "has too many repetitions");
+    return (text: string) => automaton.match(text).length > 0 === expected;
+  });
+  return { size, test: (text) => tests.every((test) => test(text)) };
+}
+
+/**
+ * Whether every version of Cotal can run the pattern: it needs nothing from `pattern-dialects.ts`. This decides which
+ * patterns a Zod schema publishes, so changing the answer changes the digests of registered contracts.
+ */
+export function isPortablePattern(source: string): boolean {
+  const escapes = source.match(/\\[pP]\{[^}]*\}|\\./gs) ?? [];
+  if (!isValidSyntax(source) || escapes.some((escape) => /^\\[pP](?!\{[A-Z][a-z]?\})/.test(escape))) return false;
   try {
-    automaton.add(toRe2(source));
-    automaton.compile();
-  } catch (thrown) {
-    throw invalidPattern(source, "can't be matched in bounded time", thrown);
+    toRe2(source);
+    compilePattern(source);
+    return true;
+  } catch {
+    return false;
   }
-  const size = automaton.prog.numInst();
-  if (size > SchemaLimit.patternProgram) throw invalidPattern(source, "has too many repetitions");
-  return { size, test: (text) => automaton.match(text).length > 0 };
 }
 
 /** The `u` flag makes the syntax strict. The expression is compiled but never executed. */
-function checkSyntax(source: string): void {
+function isValidSyntax(source: string): boolean {
   try {
     void new RegExp(source, "u");
-  } catch (thrown) {
-    throw invalidPattern(source, "is not a valid ECMA-262 regular expression", thrown);
+    return true;
+  } catch {
+    return false;
   }
 }
 

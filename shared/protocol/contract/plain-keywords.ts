@@ -11,8 +11,8 @@ import { type Meter } from "./meter.ts";
 type Validate = (data: unknown) => boolean;
 export type ReplacedKeyword = {
   readonly keyword: string;
-  readonly type?: "array" | "object";
-  readonly message: string;
+  readonly type?: "array" | "number" | "object";
+  readonly message: string | ((context: { readonly schema: unknown }) => string);
   readonly compile: (keywordValue: Json, meter: Meter) => Validate;
 };
 
@@ -26,6 +26,16 @@ export const REPLACED_KEYWORDS: readonly ReplacedKeyword[] = [
     keyword: "enum",
     message: "must be one of the allowed values",
     compile: (keywordValue, meter) => equalsAnyOf(Array.isArray(keywordValue) ? keywordValue : [], meter),
+  },
+  {
+    keyword: "multipleOf",
+    type: "number",
+    message: ({ schema }) => `must be multiple of ${Number(schema)}`,
+    // Allows for rounding, as Zod does. Ajv rejects 0.07 as a multiple of 0.01.
+    compile: (keywordValue) => (data) => {
+      const ratio = Number(data) / Number(keywordValue);
+      return Math.abs(ratio - Math.round(ratio)) < 4 * Number.EPSILON * Math.max(Math.abs(ratio), 1);
+    },
   },
   {
     keyword: "uniqueItems",

@@ -3,6 +3,7 @@
  *
  * At each position the first matching rule rewrites the token. Text that matches no rule means the same in both.
  */
+import { propertyName } from "./pattern-dialects.ts";
 
 /** Whether a rule applies inside a character class, outside one, or both. */
 type Where = "in" | "out" | "both";
@@ -52,8 +53,7 @@ const RULES: readonly Rule[] = [
   ["both", /\\0/y, () => "\\x00"],
   ["both", /\\s/y, classOf(SPACES)],
   ["both", /\\S/y, classOf(NON_SPACES)],
-  ["both", /\\[pP]\{[A-Z][a-z]?\}/y, unchanged],
-  ["both", /\\[pP]/y, reject("only short Unicode category names are supported")],
+  ["both", /\\[pP]\{[\w=]+\}/y, (token) => `${token.slice(0, 2)}{${propertyName(token.slice(3, -1))}}`],
   ["both", /\\[k1-9]/y, reject("backreferences are not supported")],
   ["both", /\\./y, unchanged],
 ];

@@ -186,7 +186,7 @@ function resolveRef(located: LocatedSchema): LocatedSchema {
     const member = closure.members.get(ref)?.value ?? true;
     return resolveRef({ schema: member, document: member, closure });
   }
-  return resolveRef({ ...located, schema: schemaAtPointer(document, ref.slice(1)) });
+  return resolveRef({ ...located, schema: schemaAtPointer(document, decodeURIComponent(ref.slice(1))) });
 }
 
 /** Resolves a JSON pointer in a validated document. */

@@ -12,22 +12,23 @@ import { contractInvalid } from "./limits.ts";
 
 const DRAFT = "https://json-schema.org/draft/2020-12/schema";
 
-/** Percent-encoding is excluded so that each location has only one pointer. */
-const LOCAL = /^#(?:\/[A-Za-z0-9_.$~-]+)*$/;
+/** An escaped `%` or `/` is excluded, because validators disagree about when to decode it. */
+const LOCAL = /^(?!.*%2[5f])#(?:\/[\w.$~!&'()*+,;=:@?%-]+)*$/i;
 
 export type SchemaFacts = {
   /** For each subschema's pointer (`""` is the root), the `$ref`s that validate the same value, not a child of it. */
   readonly regions: ReadonlyMap<string, readonly string[]>;
   /** Digests of the artifacts it refers to. */
   readonly artifacts: ReadonlySet<string>;
-  readonly patterns: ReadonlySet<string>;
+  /** Each pattern, with the pointer of a subschema that uses it. */
+  readonly patterns: ReadonlyMap<string, string>;
 };
 
 /** Throws `contract-invalid` if the document is outside the supported subset. */
 export function inspectSchema(document: Json): SchemaFacts {
   const regions = new Map<string, readonly string[]>();
   const artifacts = new Set<string>();
-  const patterns = new Set<string>();
+  const patterns = new Map<string, string>();
   const pointers: string[] = [];
 
   /** Validates a subschema recursively and returns its entry in `regions`. */
@@ -47,19 +48,25 @@ export function inspectSchema(document: Json): SchemaFacts {
       }
       if (name === "$schema" && (pointer !== "" || keywordValue !== DRAFT))
         throw invalidSchema(keywordPath, `is not ${DRAFT} at the root`);
-      if (name === "pattern" && typeof keywordValue === "string") patterns.add(keywordValue);
+      if (name === "pattern" && typeof keywordValue === "string") patterns.set(keywordValue, pointer);
       if (name === "patternProperties" && isMap(keywordValue))
-        for (const pattern of Object.keys(keywordValue)) patterns.add(pattern);
+        for (const pattern of Object.keys(keywordValue)) patterns.set(pattern, pointer);
       if (name === "$ref" && typeof keywordValue === "string") refs.push(reference(keywordValue, keywordPath));
     }
     return refs;
   };
 
   const reference = (ref: string, keywordPath: string): string => {
-    if (DIGEST.test(ref)) artifacts.add(ref);
-    else if (LOCAL.test(ref)) pointers.push(ref);
-    else throw invalidSchema(keywordPath, "is neither # with a plain pointer nor the digest of an artifact");
-    return ref;
+    if (DIGEST.test(ref)) {
+      artifacts.add(ref);
+      return ref;
+    }
+    const decoded = decodeLocalRef(ref);
+    if (decoded === undefined) {
+      throw invalidSchema(keywordPath, "is neither # with a plain pointer nor the digest of an artifact");
+    }
+    pointers.push(decoded);
+    return decoded;
   };
 
   visit(document, "");
@@ -68,6 +75,14 @@ export function inspectSchema(document: Json): SchemaFacts {
       throw invalidSchema(ref.slice(1), "is referenced but is not a schema in this document");
   }
   return { regions, artifacts, patterns };
+}
+
+function decodeLocalRef(ref: string): string | undefined {
+  try {
+    return LOCAL.test(ref) ? decodeURIComponent(ref) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function invalidSchema(pointer: string, problem: string) {

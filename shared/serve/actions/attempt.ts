@@ -6,9 +6,11 @@
  * 2. An attempt that was released or replaced commits nothing.
  * 3. Checks run one at a time and report the latest state, so an older report never overwrites a newer one.
  */
+import { timerDelay } from "../../async/wait.ts";
 import { AckBody, nakBody } from "../../protocol/base/broker-subjects.ts";
 import { isBounded } from "../../protocol/base/canonical.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode } from "../../protocol/base/errors.ts";
+import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import { type BodyTarget, ENVELOPE_VERSION } from "../../protocol/endpoint/envelope.ts";
 import { writeToken } from "../../protocol/endpoint/forms.ts";
 import { planeSubject } from "../../protocol/endpoint/planes.ts";
@@ -17,7 +19,7 @@ import { type Instruction, MAX_PROMPT_LENGTH, type Work } from "../../protocol/j
 import type { AcceptanceFact } from "../../protocol/journal/facts.ts";
 import { type GoalOutcome, MAX_PROGRESS_BYTES } from "../../protocol/journal/goal.ts";
 import { type Executor, progressTopic } from "../../protocol/journal/subjects.ts";
-import { checkResult, readArgs } from "../answer.ts";
+import { parseArgs, parseResult } from "../payloads.ts";
 import type { ServedCommand } from "../command-table.ts";
 import type { ActionContext, Guard, WaitReason } from "../handlers.ts";
 import { type CheckpointClient, awaitCheckpoint } from "./checkpoint.ts";
@@ -47,7 +49,6 @@ export type Delivery = {
 
 /** A handler that does not await `progress` loses the events beyond this many unconfirmed ones. */
 const MAX_PENDING_EVENTS = 1024;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Timers can fire slightly early. */
 const TIMER_MARGIN_MS = 5;
 
@@ -126,7 +127,7 @@ export class Attempt {
     if (next === "cancel") this.#abort.abort(new CotalError(ErrorCode.Cancelled, "the goal was cancelled"));
     if (checkInMs === undefined) return;
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => void this.check(), Math.min(checkInMs + TIMER_MARGIN_MS, MAX_TIMER_MS));
+    this.#timer = setTimeout(() => void this.check(), timerDelay(checkInMs + TIMER_MARGIN_MS));
   }
 
   #end({ code, message }: { readonly code: string; readonly message: string }): void {
@@ -139,15 +140,14 @@ export class Attempt {
 
   async #invoke(attempt: number): Promise<GoalOutcome> {
     const { fact, command } = this.delivery;
-    const { name, input, output } = command.compiled.declaration;
+    const { name } = command.compiled.declaration;
     const context = this.#context(attempt);
     try {
       if (fact.target !== undefined) await this.#deps.checkTarget?.(fact.target, context.caller);
-      const args = readArgs(input, fact.request.args);
+      const args = await parseArgs(command.compiled, fact.request.args);
       await this.#deps.guard?.(name, args, context);
       const data = await command.handle(args as never, context);
-      checkResult(output, data);
-      return succeeded(data);
+      return succeeded(await parseResult(command.compiled, data));
     } catch (thrown) {
       return failed(thrown, context.signal);
     }
@@ -179,6 +179,7 @@ export class Attempt {
     if (goalId === undefined || this.#phase !== "running" || this.#events.size >= MAX_PENDING_EVENTS) {
       return Promise.resolve();
     }
+    assertExactJson(data, "progress");
     const topic = progressTopic({ ...this.delivery.work, endpoint, goalId });
     const trace = correlation && { traceparent: correlation.traceparent, tracestate: correlation.tracestate };
     const bytes = Buffer.from(JSON.stringify({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data, correlation: trace }));

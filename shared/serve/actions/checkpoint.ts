@@ -1,10 +1,12 @@
 /** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the same checkpoint, and any answer, by name. */
-import { z } from "zod";
 import { pause } from "../../async/wait.ts";
 import { isCode } from "../../broker/errors.ts";
-import type { Checkpoint, CheckpointTerms } from "../../protocol/api/checkpoint-shapes.ts";
+import { type Checkpoint, type CheckpointTerms, MAX_PROMPT_LENGTH } from "../../protocol/api/checkpoint-shapes.ts";
 import { CotalError, ErrorCode, badRequest } from "../../protocol/base/errors.ts";
+import { formatPath } from "../../protocol/base/exact-json.ts";
 import { derivedId } from "../../protocol/records/checkpoint-rows.ts";
+import { permissiveSchema } from "../user-schema/publish.ts";
+import { parseIncoming } from "../user-schema/values.ts";
 import type { ActionContext, CheckpointOptions } from "../handlers.ts";
 
 /** The part of the endpoint's checkpoint client that actions use. */
@@ -24,8 +26,31 @@ export async function awaitCheckpoint<T>(
 ): Promise<T> {
   const { timeoutMs, prompt = name, schema } = options;
   if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1) throw badRequest("timeoutMs must be a positive integer");
-  const token = derivedId([goal.from, goal.caller.uid, goal.goalId, goal.seq, name]);
-  const request = { token, deadline: Date.now() + timeoutMs, ...termsOf(goal, prompt, options) };
+  let token = derivedId([goal.from, goal.caller.uid, goal.goalId, goal.seq, name]);
+  let deadline = Date.now() + timeoutMs;
+  let question = prompt;
+  for (;;) {
+    const checkpoint = await settled(client, goal, question, { token, deadline, ...termsOf(goal, question, options) });
+    const value = answerOf(checkpoint, name);
+    if (schema === undefined) return value as T;
+    const { data, error } = await parseIncoming(schema, value);
+    const issue = error?.issues[0];
+    if (issue === undefined) return data as T;
+    // The provisioner cannot check refinements, so it has stored this answer. Ask again, with the same deadline.
+    const reason = `The last answer was refused (${formatPath("value", issue.path)}: ${issue.message}).`;
+    question = `${prompt}\n${reason}`.slice(0, MAX_PROMPT_LENGTH).toWellFormed();
+    token = derivedId([token]);
+    ({ deadline } = checkpoint);
+  }
+}
+
+async function settled(
+  client: CheckpointClient,
+  goal: ActionContext,
+  prompt: string,
+  request: Parameters<CheckpointClient["create"]>[0],
+): Promise<Checkpoint> {
+  const { token } = request;
   // The client retries for a limited time, but an outage of any length must not fail the goal.
   const create = (): Promise<Checkpoint> =>
     client.create(request).catch(async (thrown: unknown) => {
@@ -47,8 +72,11 @@ export async function awaitCheckpoint<T>(
     if (hasEnded) await client.cancel(token).catch(() => undefined);
     throw reason ?? thrown;
   }
-  const { state, answer } = checkpoint;
-  if (state === "resumed") return schema === undefined ? (answer?.value as T) : schema.parse(answer?.value);
+  return checkpoint;
+}
+
+function answerOf({ state, answer }: Checkpoint, name: string): unknown {
+  if (state === "resumed") return answer?.value;
   if (state === "expired") throw new CotalError(ErrorCode.Expired, `nobody answered the checkpoint ${name} in time`);
   if (state === "cancelled") throw new CotalError(ErrorCode.Cancelled, `the checkpoint ${name} was cancelled`);
   const note = answer?.note === undefined ? "" : `: ${answer.note}`;
@@ -60,7 +88,7 @@ function termsOf(
   prompt: string,
   { schema, approval }: CheckpointOptions<unknown>,
 ): CheckpointTerms {
-  const answer = schema && { schema: z.toJSONSchema(schema, { io: "input" }) as CheckpointTerms["schema"] };
+  const answer = schema && { schema: permissiveSchema(schema) };
   // The caller is not the holder of an approval, because it could then approve its own request.
   return approval === true
     ? { ...answer, approval: { prompt, owner: caller.principal.owner, source: `goal ${goalId}` } }

@@ -144,7 +144,7 @@ describe("a command", () => {
   });
 
   test("PA.04: rejects a schema that does not compile", () => {
-    const shape = z.strictObject({ a: z.string().regex(/^(?!x)/) });
+    const shape = z.strictObject({ a: z.string().regex(/a(?!x)/) });
     for (const declaration of [
       withCommand({ input: shape }),
       withCommand({ output: shape }),

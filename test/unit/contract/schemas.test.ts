@@ -136,7 +136,9 @@ describe("a closed bundle", () => {
     "//example.com/x",
     "",
     "#anchor",
-    "#/$defs/a%62",
+    "#/$defs/a%2562",
+    "#/$defs%2Fab",
+    "#/$defs/a%ff",
     "#/$defs/a b",
     "# ",
     "sha256:abc",
@@ -188,12 +190,9 @@ describe("the profile", () => {
     "definitions",
     "dependencies",
     "additionalItems",
-    "contentSchema",
-    "discriminator",
     "nullable",
     "minimun",
     "Type",
-    "x-anything",
     "cotal-spend",
     "toString",
     "constructor",
@@ -321,7 +320,12 @@ describe("the profile", () => {
       $defs: { x: true },
       $ref: "#/$defs/x",
     });
-    expect(closure.facts.get(closure.root.digest)?.patterns).toEqual(new Set(["^a$", "^b$"]));
+    expect(closure.facts.get(closure.root.digest)?.patterns).toEqual(
+      new Map([
+        ["^a$", ""],
+        ["^b$", ""],
+      ]),
+    );
     expect(schemaClosure(true).members.size).toBe(1);
   });
 });

@@ -1,0 +1,32 @@
+/**
+ * Delivers a call that is bound to one instance. A capability does not allow addressing an instance, so the broker
+ * picks one at random. Any other instance refuses without running the command, and the call is sent again.
+ */
+import { ErrorCode, Outcome } from "../../protocol/base/errors.ts";
+import { DetailKind } from "../../protocol/endpoint/error-codes.ts";
+import { Route } from "../../protocol/endpoint/grammar.ts";
+import type { Rail, RailResponse } from "./rail.ts";
+import type { RailRequest } from "./request.ts";
+
+/** The bound instance counts as gone once another has refused this often. The odds of that being wrong are 2^-24. */
+const MAX_REFUSALS = 24;
+
+export async function askBound(rail: Rail, request: RailRequest, deadlineMs: number): Promise<RailResponse> {
+  const deadline = performance.now() + deadlineMs;
+  const refusals = new Map<string, number>();
+  for (let leftMs = deadlineMs; ;) {
+    const response = await rail.ask(request, leftMs);
+    if (request.address.route !== Route.One || !reachedOtherInstance(response)) return response;
+    const count = (refusals.get(response.by.instanceId) ?? 0) + 1;
+    refusals.set(response.by.instanceId, count);
+    leftMs = Math.floor(deadline - performance.now());
+    if (count === MAX_REFUSALS || leftMs < 1) return response;
+  }
+}
+
+function reachedOtherInstance({ reply }: RailResponse): boolean {
+  if (reply.ok) return false;
+  const { code, outcome, details = [] } = reply.error;
+  const isRefusal = outcome === Outcome.NotExecuted && details.some(({ kind }) => kind === DetailKind.BindRefused);
+  return isRefusal && code === ErrorCode.FailedPrecondition;
+}

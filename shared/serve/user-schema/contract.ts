@@ -1,0 +1,29 @@
+/** Compiles the contract of a user's endpoint. */
+import { isDeepStrictEqual } from "node:util";
+import { schemaClosure } from "../../protocol/contract/closure.ts";
+import { type Contract, compileContract } from "../../protocol/contract/contract.ts";
+import type { ClusterDeclaration } from "../../protocol/contract/declare.ts";
+import { type Validators, createValidators } from "../../protocol/contract/validators.ts";
+import { permissiveSchema, standardSchema } from "./publish.ts";
+
+/**
+ * The input of an action is published in permissive form, because it is validated even while no instance is running.
+ * Every other schema keeps its standard form, and is listed as approximate if that rejects too much.
+ */
+export function compileUserContract(
+  clusters: readonly ClusterDeclaration[],
+  validators: Validators = createValidators(),
+): Contract {
+  const approximate = new Set<string>();
+  const contract = compileContract(clusters, validators, (schema, isSubmitted) => {
+    const [standard, permissive] = [standardSchema(schema), permissiveSchema(schema)];
+    const closure = schemaClosure(isSubmitted ? permissive : standard);
+    if (!isSubmitted && !isDeepStrictEqual(standard, permissive)) approximate.add(closure.digest);
+    return closure;
+  });
+  return {
+    ...contract,
+    commands: new Map([...contract.commands].map(([name, command]) => [name, { ...command, isUserDefined: true }])),
+    ...(approximate.size > 0 && { approximateSchemas: [...approximate] }),
+  };
+}
