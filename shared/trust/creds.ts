@@ -9,8 +9,8 @@ import { CotalError, ErrorCode, badRequest } from "../protocol/base/errors.ts";
 import { type SigningKey, keyFromSeed } from "./keys.ts";
 import { type CredentialView, readUserJwt } from "./jwt.ts";
 
-const JWT_BLOCK = /-{3,}BEGIN NATS USER JWT-{3,}\s+(\S+)\s+-{3,}END NATS USER JWT-{3,}/;
-const SEED_BLOCK = /-{3,}BEGIN USER NKEY SEED-{3,}\s+(\S+)\s+-{3,}END USER NKEY SEED-{3,}/;
+const JWT_BLOCK = /---BEGIN NATS USER JWT-{3,}\s+(\S+)\s+-{3,}END NATS USER JWT-{3,}/;
+const SEED_BLOCK = /---BEGIN USER NKEY SEED-{3,}\s+(\S+)\s+-{3,}END USER NKEY SEED-{3,}/;
 const MAX_FILE_BYTES = 64 * 1024;
 const MINT_HINT = "use the file that cotal mint wrote";
 

@@ -22,7 +22,8 @@ export function satisfiesRule(claims: Claims, { claim, values }: ClaimRule): boo
   // A name can contain dots, as URLs do, or be a path such as realm_access.roles.
   const child = (parent: unknown, name: string): unknown => (isObject(parent) ? parent[name] : undefined);
   const found = claims[claim] ?? claim.split(".").reduce(child, claims);
-  return [found].flat().some((entry) => values.includes(typeof entry === "string" ? entry : JSON.stringify(entry)));
+  const isScalar = (entry: unknown): boolean => ["string", "number", "boolean"].includes(typeof entry);
+  return [found].flat().some((entry) => isScalar(entry) && values.includes(String(entry)));
 }
 
 /** `pattern` is an address or `*@DOMAIN`. Many providers let users enter any address, so it must be verified. */

@@ -1,0 +1,144 @@
+/** The parsers of files, arguments and settings. */
+import { readFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { durationOption, parseUserJson } from "../../cli/json-argument.ts";
+import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
+import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
+import { nextTick } from "../../services/workflow/commands/schedules.ts";
+import { parsePersona } from "../../shared/agents/persona-file.ts";
+import { readTeamFile } from "../../shared/agents/team-file.ts";
+import { Line, parseManifest, sealManifest } from "../../shared/backup/format.ts";
+import { readLines } from "../../shared/backup/lines.ts";
+import { decodeText } from "../../shared/files/text.ts";
+import { parseDuration } from "../../shared/language/library/duration.ts";
+import { check, compile } from "../../shared/language/program.ts";
+import { parseScript } from "../../shared/language/simulation/script.ts";
+import { channelPattern } from "../../shared/protocol/base/channels.ts";
+import { isObject, parseJson } from "../../shared/protocol/base/json.ts";
+import { parseJoinLink } from "../../shared/protocol/chat/join-link.ts";
+import { verifyBearer } from "../../shared/trust/bearer.ts";
+import { readCalloutRequest } from "../../shared/trust/callout.ts";
+import { formatCreds, parseCreds } from "../../shared/trust/creds.ts";
+import { readUserJwt } from "../../shared/trust/jwt.ts";
+import { base64url, signedJwt, verifiedClaims } from "../../shared/trust/nats-jwt.ts";
+import { fixedKey } from "../support/fixed-keys.ts";
+import type { Targets } from "./target.ts";
+
+const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
+
+const [USER, ACCOUNT] = [fixedKey("user", "fuzz"), fixedKey("account", "fuzz")];
+const tags = [`uid:${"a".repeat(26)}`, `inbox:${"b".repeat(22)}`, "space:main", "profile:agent", "name:61", "may:run"];
+const JWT = signedJwt(
+  { sub: USER.publicKey, name: "local.a", iat: 1, exp: 2, nats: { type: "user", tags, sub: { allow: ["a"] } } },
+  ACCOUNT,
+);
+const [JWT_HEADER = "", JWT_CLAIMS = ""] = JWT.split(".");
+
+function sign(claims: Buffer): string {
+  const text = `${JWT_HEADER}.${base64url(claims)}`;
+  return `${text}.${base64url(ACCOUNT.sign(Buffer.from(text)))}`;
+}
+
+const ID_CLAIMS = { email: "a@example.com", email_verified: true, realm: { roles: ["dev"] } };
+const RULES = ["email=*@example.com", "realm.roles=ops|dev"];
+
+const PERSONA = `---
+name: coder # a comment
+agent: scripted
+description: >
+  Writes code.
+subscribe: &a [general, "team.>"]
+allowPublish: *a
+custom: { a: 1 }
+---
+Help.
+`;
+
+const TEAM = `apiVersion: cotal/v1
+kind: Mesh
+agents:
+  coder: &a
+    agent: scripted
+    instructions: |
+      Help.
+  reviewer:
+    <<: *a
+channels:
+  general:
+    subscribe: [coder]
+    allowPublish:
+      - reviewer
+`;
+
+const store = { maxAge: 0, maxPerSubject: -1, lastSeq: 1, messages: 1 };
+const MANIFEST = sealManifest({
+  v: 1,
+  space: "main",
+  auth: "static",
+  replicas: 1,
+  groups: 1,
+  began: 1,
+  ended: 2,
+  brokerVersion: "2.14.0",
+  stores: { chat: store, dm: store, task: store, dlv: store },
+  files: [{ name: "chat.jsonl", sha256: "00", bytes: 1, lines: 1 }],
+});
+
+export const USER_TARGETS: Targets = {
+  "join-link": {
+    seeds: ["cotals://a:b%40@example.com:4222/main?channel=general,team.%3E", "cotal://[::1]/main"],
+    parse: ({ text }) => parseJoinLink(text),
+  },
+  channel: { seeds: ["#team.*.é-a.>"], parse: ({ text }) => channelPattern(text) },
+  "creds-file": { seeds: [formatCreds(JWT, USER)], parse: ({ text }) => parseCreds(text) },
+  "jwt-claims": { seeds: [Buffer.from(JWT_CLAIMS, "base64url")], parse: ({ bytes }) => readUserJwt(sign(bytes)) },
+  token: {
+    seeds: [JWT],
+    refusal: "returned",
+    parse: ({ bytes, text }) => {
+      verifyBearer(text, { issuer: "a", audience: "b", keys: [], nowSeconds: 1 });
+      readCalloutRequest(bytes, undefined, { account: ACCOUNT.publicKey, curves: [], nowSeconds: 1 });
+      return verifiedClaims(bytes, 65_536, /^A[A-Z2-7]{55}$/).ok;
+    },
+  },
+  "claim-rule": { seeds: RULES, parse: ({ text }) => satisfiesRule(ID_CLAIMS, parseClaimRule(text)) },
+  "id-claims": {
+    seeds: [ID_CLAIMS],
+    refusal: "returned",
+    parse: ({ bytes }) => {
+      const claims = parseJson(bytes);
+      return isObject(claims) && RULES.every((rule) => satisfiesRule(claims, parseClaimRule(rule)));
+    },
+  },
+  "text-file": {
+    seeds: ["\ufeffé\r\n", Buffer.from("\ufeffa😀\r\n", "utf16le"), Buffer.from("\ufeffab", "utf16le").swap16()],
+    parse: ({ bytes }) => decodeText(bytes, "file"),
+  },
+  "json-argument": {
+    seeds: ['{"a": [1.5e3, -2, "b\\"3"],\n"c": null}'],
+    parse: ({ text }) => parseUserJson(text, "--args"),
+  },
+  duration: { seeds: ["500ms", "2m"], parse: ({ text }) => [parseDuration(text), durationOption("--wait")(text)] },
+  cron: { seeds: ["*/5 9-17 1,L * MON-FRI"], parse: ({ text }) => nextTick({ cron: text, timeZone: "UTC" }, 1.7e12) },
+  persona: { seeds: [PERSONA], parse: ({ text }) => parsePersona(text, "coder.md") },
+  team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
+  workflow: {
+    seeds: ["audit.js", "release.js", "review.js"].map(example),
+    refusal: "returned",
+    parse: ({ text }) => check(text).length === 0 && compile(text),
+  },
+  "simulation-script": {
+    seeds: [example("release.answers.json")],
+    parse: ({ bytes }) => parseScript(parseJson(bytes)),
+  },
+  "agent-answer": { seeds: [{ ok: true, notes: ["a"] }], parse: ({ text }) => parseAnswer(text, { ok: "boolean" }) },
+  "backup-manifest": { seeds: [MANIFEST], parse: ({ text }) => parseManifest(text) },
+  "backup-lines": {
+    seeds: [{ seq: 1, at: 1, subject: "a", headers: [["a", ["b"]]], data: "YQ==" }],
+    parse: async ({ file }) => {
+      const lines: Line[] = [];
+      for await (const line of readLines(dirname(file), basename(file), Line)) lines.push(line);
+      return lines.length;
+    },
+  },
+};
