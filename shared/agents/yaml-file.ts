@@ -27,7 +27,7 @@ export function parseYamlFile(text: string, file: string): YamlFile {
   const warnings = checkComments(text, file);
   const lines = new LineCounter();
   const at = (offset: number): string => `${file}:${lines.linePos(offset).line}`;
-  const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
+  const document = parseSyntax(text, file, lines);
   const [syntax] = document.errors;
   if (syntax !== undefined) {
     const line = text.split("\n")[lines.linePos(syntax.pos[0]).line - 1];
@@ -50,6 +50,16 @@ export function parseYamlFile(text: string, file: string): YamlFile {
     throw badRequest(problems.join("; "), FIX_HINT);
   };
   return { fields, warnings, describe, error, parse };
+}
+
+/** The library returns syntax errors, but overflows the stack on some deeply nested input. */
+function parseSyntax(text: string, file: string, lines: LineCounter): Document {
+  try {
+    return parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
+  } catch (thrown) {
+    if (thrown instanceof RangeError) throw badRequest(`${file}: invalid YAML: it is nested too deeply`, FIX_HINT);
+    throw thrown;
+  }
 }
 
 function toValue(document: Document, file: string): unknown {

@@ -31,7 +31,7 @@ async function fuzz(target: Target, file: string, runs: number): Promise<void> {
   };
   for (const seed of seeds) assert(await parse(seed), "a valid input was refused");
   for (let run = 0; run < runs; run += 1) {
-    const [input, start] = [mutate(seeds, random), threadCpuMs()];
+    const [input, start] = [toBytes(target.regressions?.[run] ?? mutate(seeds, random)), threadCpuMs()];
     try {
       await parse(input);
     } catch (thrown) {

@@ -90,7 +90,11 @@ export const USER_TARGETS: Targets = {
     parse: ({ text }) => parseJoinLink(text),
   },
   channel: { seeds: ["#team.*.é-a.>"], parse: ({ text }) => channelPattern(text) },
-  "creds-file": { seeds: [formatCreds(JWT, USER)], parse: ({ text }) => parseCreds(text) },
+  "creds-file": {
+    seeds: [formatCreds(JWT, USER)],
+    regressions: ["-".repeat(500_000)],
+    parse: ({ text }) => parseCreds(text),
+  },
   "jwt-claims": { seeds: [Buffer.from(JWT_CLAIMS, "base64url")], parse: ({ bytes }) => readUserJwt(sign(bytes)) },
   token: {
     seeds: [JWT],
@@ -104,6 +108,7 @@ export const USER_TARGETS: Targets = {
   "claim-rule": { seeds: RULES, parse: ({ text }) => satisfiesRule(ID_CLAIMS, parseClaimRule(text)) },
   "id-claims": {
     seeds: [ID_CLAIMS],
+    regressions: [JSON.stringify(ID_CLAIMS).replace('"dev"', `${"[".repeat(20_000)}${"]".repeat(20_000)}`)],
     refusal: "returned",
     parse: ({ bytes }) => {
       const claims = parseJson(bytes);
@@ -120,7 +125,11 @@ export const USER_TARGETS: Targets = {
   },
   duration: { seeds: ["500ms", "2m"], parse: ({ text }) => [parseDuration(text), durationOption("--wait")(text)] },
   cron: { seeds: ["*/5 9-17 1,L * MON-FRI"], parse: ({ text }) => nextTick({ cron: text, timeZone: "UTC" }, 1.7e12) },
-  persona: { seeds: [PERSONA], parse: ({ text }) => parsePersona(text, "coder.md") },
+  persona: {
+    seeds: [PERSONA],
+    regressions: [`---\nx: { ${"a: ".repeat(10_000)}1 }\n---\n`],
+    parse: ({ text }) => parsePersona(text, "coder.md"),
+  },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
   workflow: {
     seeds: ["audit.js", "release.js", "review.js"].map(example),

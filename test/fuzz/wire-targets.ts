@@ -27,6 +27,7 @@ import { parseRecordKey } from "../../shared/protocol/ledger/record-kinds.ts";
 import { type Codec, decode, encode } from "../../shared/protocol/serving/codec.ts";
 import * as records from "../../shared/protocol/serving/records.ts";
 import { Refusal } from "../../shared/protocol/serving/refusals.ts";
+import { parseChain } from "../../shared/protocol/signed/handles.ts";
 import messages from "../vectors/messages.json" with { type: "json" };
 import pydantic from "../vectors/pydantic.json" with { type: "json" };
 import subjects from "../vectors/subjects.json" with { type: "json" };
@@ -49,6 +50,19 @@ const REQUEST = {
   args: { list: [1, "a\n"] },
   bind: { instanceId: UID, epoch: 1 },
   correlation: { traceparent: `00-${"1".repeat(32)}-${"2".repeat(16)}-01` },
+};
+
+const HANDLE = {
+  v: 1,
+  id: "h1",
+  space: "main",
+  issuer: { keyId: "k1" },
+  holder: { id: from.id, lifecycleUid: UID },
+  grants: [{ endpoint: "com.acme", commands: [{ name: "run" }], reads: ["event"] }],
+  iat: 1,
+  exp: 2,
+  sturdy: true,
+  sig: "A".repeat(86),
 };
 
 const NAME_PARSERS = [
@@ -116,6 +130,7 @@ export const WIRE_TARGETS: Targets = {
     ({ bytes }) => readReply(bytes).ok,
   ),
   event: neverThrows([{ v: 1, topic: TOPIC, ts: 1, data: {} }], ({ bytes }) => readEvent(EVENT_SUBJECT, bytes).ok),
+  handle: { seeds: [[HANDLE]], parse: ({ text }) => parseChain(text) },
   submission: { seeds: [REQUEST], parse: ({ bytes }) => parseStrictJson(bytes, DEFAULT_CEILING) },
   headers: neverThrows(["NATS/1.0\r\nNats-Msg-Id: a\r\nNats-Stream: S\r\nNats-Sequence: 1\r\n\r\n"], ({ bytes }) => {
     const headers = parseHeaders(bytes);
