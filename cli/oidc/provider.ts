@@ -96,13 +96,13 @@ async function boundedFetch(address: string, options: RequestInit | oidc.CustomF
   const url = safeAddress(address);
   if (url === undefined) throw providerResponseError("for this space", "it contains a URL that is not https");
   const { method, headers, body, signal } = options;
-  const init: RequestInit = {
+  const init = {
     ...(method === undefined ? {} : { method }),
     ...(headers === undefined ? {} : { headers }),
     ...(body === undefined ? {} : { body }),
     ...(signal === undefined ? {} : { signal }),
     redirect: "manual",
-  };
+  } as RequestInit;
   const response = await fetchBounded(url, init, MAX_RESPONSE_BYTES).catch((thrown: unknown) => {
     throw thrown instanceof CotalError ? providerResponseError(url.host, "it is too large") : thrown;
   });

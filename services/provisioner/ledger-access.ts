@@ -95,7 +95,7 @@ export async function directAccess(
         random: randomBytes,
       });
     },
-    recordLogin: async (login) => void (await recordLogin(ledger, login, "direct")),
+    recordLogin: (login) => recordLogin(ledger, login, "direct"),
     ownerOf: (text) => staticOwner(keys.ownerSecret, text),
   };
 }

@@ -37,7 +37,7 @@ export function issuerKeys(options: IssuerKeyOptions): JWTVerifyGetKey {
   let address = options.jwks;
   let keys: JWTVerifyGetKey | undefined;
   let [fetchedAt, triedAt] = [-Infinity, -Infinity];
-  let failure: unknown;
+  let failure: Error | undefined;
   let pending: Promise<void> | undefined;
   // Absolute, so that setting the clock back does not extend a wait by that much.
   const since = (time: number): number => Math.abs(now() - time);
@@ -48,7 +48,7 @@ export function issuerKeys(options: IssuerKeyOptions): JWTVerifyGetKey {
       keys = createLocalJWKSet((await fetchJson(address)) as JSONWebKeySet);
       [fetchedAt, failure] = [now(), undefined];
     } catch (error) {
-      failure = error;
+      failure = error as Error;
     }
     [triedAt, pending] = [now(), undefined];
     onFetch?.(failure);
@@ -62,7 +62,7 @@ export function issuerKeys(options: IssuerKeyOptions): JWTVerifyGetKey {
       // During a known outage, sign-ins do not wait for each retry to time out.
       if (failure === undefined || since(fetchedAt) >= maxKeyAgeMs) await refreshing;
     }
-    if (keys === undefined || since(fetchedAt) >= maxKeyAgeMs) throw failure;
+    if (keys === undefined || since(fetchedAt) >= maxKeyAgeMs) throw failure ?? new Error("the keys have expired");
     try {
       return await keys(header, token);
     } catch (error) {

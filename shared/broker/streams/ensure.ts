@@ -61,7 +61,8 @@ export async function verifyStreams(nc: NatsConnection, specs: readonly StreamSp
 }
 
 /** The configuration to send. Options that are off are omitted, because a broker rejects fields newer than itself. */
-export function creationConfig({ adjustable: _, ...config }: StreamSpec): Json {
+export function creationConfig(spec: StreamSpec): Json {
+  const { adjustable: _, ...config } = spec;
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== false));
 }
 

@@ -203,12 +203,11 @@ export class Attempt {
     if (wait.checkpoint !== undefined) writeToken("token", wait.checkpoint);
     this.#waits.add(wait);
     void report();
-    const value = await promise.finally(() => {
-      this.#waits.delete(wait);
-      return report();
-    });
+    await Promise.allSettled([promise]);
+    this.#waits.delete(wait);
+    await report();
     // Much may have changed during a long wait, such as the caller's permissions.
     if (this.#phase === "ended") this.#abort.signal.throwIfAborted();
-    return value;
+    return promise;
   }
 }

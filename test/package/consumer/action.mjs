@@ -8,7 +8,7 @@ import { signedIn } from "cotal/signed-in";
 const [server, hostFile, callerFile] = process.argv.slice(2);
 const login = (file) => ({
   servers: [server],
-  credentials: file ? { kind: "static", file } : signedIn({ actor: "builder" }),
+  credentials: file ? { kind: "static", file: String(file) } : signedIn({ actor: "builder" }),
 });
 const endpoint = "com.example.builder";
 const cluster = defineCluster({
