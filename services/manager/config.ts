@@ -31,9 +31,15 @@ const SETTINGS = {
   exchange: setting({
     env: "COTAL_MANAGER_EXCHANGE",
     schema: line,
-    default: "http://auth-edge:7480",
-    doc: "Where agents sign in: the token exchange's URL, or the file in which the auth service records it.",
+    default: "http://auth-edge:{port}",
+    doc: "Where agents sign in: the token exchange's URL, or the file in which the auth service records it. `{port}` is 7480 for the first of `COTAL_SPACES`, 7481 for the second, and so on.",
     example: "https://auth.example.com",
+  }),
+  homes: setting<string | undefined>({
+    env: "COTAL_MANAGER_HOMES",
+    schema: line.optional(),
+    doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 20999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
+    example: "/data/.homes",
   }),
   capacity: setting({
     env: "COTAL_MANAGER_CAPACITY",
@@ -44,6 +50,6 @@ const SETTINGS = {
   }),
 };
 
-export type ManagerSettings = SettingValues<typeof SETTINGS>;
+export type ManagerSettings = SettingValues<typeof SETTINGS> & { readonly spaces: readonly string[] };
 
 export const managerConfig = defineServiceConfig("manager", DEFAULT_LIMITS, SETTINGS);

@@ -28,6 +28,7 @@ import { createLiveness } from "../../shared/service/liveness.ts";
 import { agentIdentities } from "../../shared/service/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/service/run.ts";
 import type { SpaceScope } from "../../shared/service/scope.ts";
+import { FIRST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
 import { tryLock } from "../../shared/trust/file-lock.ts";
 import { readOrCreateUid } from "../../shared/trust/folder.ts";
 import type { ManagerSettings } from "./config.ts";
@@ -36,6 +37,7 @@ import { agentFiles } from "./host/agent-files.ts";
 import { hostAgents } from "./host/agents.ts";
 import type { HostContext } from "./host/context.ts";
 import { hostOperations } from "./host/operations.ts";
+import { agentUsers } from "./host/users.ts";
 import { createCatalog } from "./personas/catalog.ts";
 import type { RoutingContext } from "./routing/access.ts";
 import { despawnChildren, managerHandlers } from "./routing/commands.ts";
@@ -90,7 +92,9 @@ function settingsFor(space: string, templates: ManagerSettings): ManagerSettings
   const fill = (template: string): string => template.replaceAll("{space}", space);
   const workspace = resolve(fill(templates.workspace));
   const personas = resolve(workspace, fill(templates.personas));
-  return { ...templates, workspace, personas, data: resolve(fill(templates.data)), exchange: fill(templates.exchange) };
+  const port = FIRST_EXCHANGE_PORT + templates.spaces.indexOf(space);
+  const exchange = fill(templates.exchange).replace("{port}", String(port));
+  return { ...templates, workspace, personas, data: resolve(fill(templates.data)), exchange };
 }
 
 /** Returns the instance id. */
@@ -129,6 +133,7 @@ function startHosting(
     telemetry,
     executor: { instanceId, processEpoch: epoch },
     files: agentFiles(settings.data, log),
+    users: settings.homes === undefined ? undefined : agentUsers(resolve(settings.homes)),
     catalog: createCatalog([join(settings.data, "personas"), settings.personas], state),
     identities: agentIdentities(callOn(rail)),
     checkpoints: createCheckpoints({ call: callOn(rail), endpoint: EndpointName.Manager, instanceId, epoch }),

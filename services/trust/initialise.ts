@@ -29,6 +29,7 @@ import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { readOrCreateFile, readOrCreateSecret, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
 import { DEV_ISSUER_FILES, loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
+import { FIRST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
 import { jsonObject } from "../../shared/trust/nats-jwt.ts";
 import { sweepStaged } from "../../shared/trust/staged-file.ts";
 import { withTrustLock, withInitialiserLock } from "./lock.ts";
@@ -45,8 +46,6 @@ const VOLUMES = {
   keys: rootPath("keys"),
   desk: rootPath("desk"),
 } as const;
-/** Port of the first space's loopback exchange. Each further space uses the next port. */
-const FIRST_EXCHANGE_PORT = 7480;
 const SERVER = process.env["COTAL_SERVERS"] ?? "nats://broker:4222";
 
 const statePaths = trustPaths(VOLUMES.state);

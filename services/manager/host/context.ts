@@ -8,6 +8,7 @@ import type { Catalog } from "../personas/catalog.ts";
 import type { SharedState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import type { AgentFiles, AgentRecord } from "./agent-files.ts";
+import type { AgentUsers } from "./users.ts";
 
 export type HostContext = {
   readonly space: string;
@@ -17,6 +18,8 @@ export type HostContext = {
   readonly capacity: number;
   readonly executor: Executor;
   readonly files: AgentFiles;
+  /** Undefined if agents run as the manager's user. */
+  readonly users: AgentUsers | undefined;
   readonly state: SharedState;
   readonly catalog: Catalog;
   readonly identities: AgentIdentities;

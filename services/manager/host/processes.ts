@@ -17,7 +17,9 @@ export async function adoptProcess(agent: Agent): Promise<void> {
 export async function startProcess(agent: Agent): Promise<void> {
   const { persona, cwd, restart, launches } = agent.record;
   agent.save({ launches: launches + 1 });
-  const runner = await startRunner(agent.directory, { persona, cwd, access: accessOf(agent), fresh: restart?.fresh });
+  const user = agent.context.users?.acquire(agent.directory);
+  const launch = { persona, cwd, user, access: accessOf(agent), fresh: restart?.fresh };
+  const runner = await startRunner(agent.directory, launch);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -10,10 +10,10 @@ import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
-import { planWorktree } from "./worktrees.ts";
+import { gitFor, planWorktree } from "./worktrees.ts";
 
 /** Throws if the persona, its program or its directory is missing or invalid. */
-export async function planSpawn({ catalog, workspace }: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
+export async function planSpawn({ catalog, workspace, users }: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
   const { args } = goal;
   const { owner } = goal.caller.principal;
   const loaded = await catalog.load(owner, args.persona);
@@ -29,7 +29,7 @@ export async function planSpawn({ catalog, workspace }: HostContext, goal: Spawn
     spawnedAt: Date.now(),
     persona: { ...persona, agent: preset },
     personaVersion: loaded.version,
-    ...(args.worktree === undefined ? { cwd } : await planWorktree(cwd, args.worktree, args.run)),
+    ...(args.worktree === undefined ? { cwd } : await planWorktree(gitFor({ users }), cwd, args.worktree, args.run)),
     ...newAgentSecret(),
     uids: [],
     launches: 0,

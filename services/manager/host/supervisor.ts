@@ -21,7 +21,7 @@ import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
 import { adoptProcess, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
-import { ensureWorktree, removeWorktreeIfClean } from "./worktrees.ts";
+import { ensureWorktree, gitFor, removeWorktreeIfClean } from "./worktrees.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */
@@ -121,7 +121,7 @@ async function resume({ context, record }: Agent): Promise<string | undefined> {
 
 async function launch(agent: Agent): Promise<void> {
   const { launches, worktree, persona, cwd } = agent.record;
-  if (worktree !== undefined) await ensureWorktree(worktree);
+  if (worktree !== undefined) await ensureWorktree(gitFor(agent.context), worktree);
   checkLaunch(persona, cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   if (launches > 0) await agent.context.identities.takeOver(credentialOf(agent.record));
@@ -163,6 +163,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   const warn = (message: string) => (err: unknown) => context.log.warn(message, { agent: record.name, err });
   const hasRunner = agent.process !== undefined && agent.process.exit === undefined;
   await stopProcess(agent, true);
+  await context.users?.release(directory).catch(warn("Could not clean up an agent's user; its id stays reserved"));
   await advanceName(context, record, { state: "draining" });
   if (!hasRunner && record.hasBeenReady)
     await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
@@ -170,7 +171,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await withdrawStaleApprovals(agent);
   await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   if (record.worktree !== undefined)
-    await removeWorktreeIfClean(record.worktree).catch(warn("Could not remove a worktree"));
+    await removeWorktreeIfClean(gitFor(context), record.worktree).catch(warn("Could not remove a worktree"));
   await advanceName(context, record, { state: "released" });
   if (context.closing.aborted) return;
   const { agentId, uids, goal } = record;

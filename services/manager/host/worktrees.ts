@@ -6,15 +6,22 @@ import { promisify } from "node:util";
 import pLimit from "p-limit";
 import { z } from "zod";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { inSharedWorkspace } from "../runner/shared-workspace.ts";
+import type { AgentUsers } from "./users.ts";
 
 export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
 export type Worktree = z.infer<typeof Worktree>;
+
+type Git = (cwd: string, ...args: string[]) => Promise<string>;
+
+const NOBODY = { uid: 65_534, gid: 65_534 };
 
 /** Concurrent `git worktree` commands can read each other's incomplete files. */
 const serially = pLimit(1);
 
 /** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */
 export async function planWorktree(
+  git: Git,
   directory: string,
   name: string,
   run?: string,
@@ -27,7 +34,7 @@ export async function planWorktree(
 }
 
 /** Creates the worktree unless it exists. An existing branch is reused. */
-export function ensureWorktree({ branch, path, repository }: Worktree): Promise<void> {
+export function ensureWorktree(git: Git, { branch, path, repository }: Worktree): Promise<void> {
   return serially(async () => {
     if (existsSync(join(path, ".git"))) return;
     const hasBranch = (await git(repository, "branch", "--list", branch)) !== "";
@@ -40,7 +47,7 @@ export function ensureWorktree({ branch, path, repository }: Worktree): Promise<
 }
 
 /** Removes the worktree only if everything in it, including ignored files, is committed to a branch. */
-export function removeWorktreeIfClean({ path, repository }: Worktree): Promise<void> {
+export function removeWorktreeIfClean(git: Git, { path, repository }: Worktree): Promise<void> {
   return serially(async () => {
     if (!existsSync(join(path, ".git"))) return;
     const changes = await git(path, "status", "--porcelain", "--ignored", "--untracked-files=normal");
@@ -49,12 +56,19 @@ export function removeWorktreeIfClean({ path, repository }: Worktree): Promise<v
   });
 }
 
-async function git(cwd: string, ...args: string[]): Promise<string> {
+/** A repository's filters can run any command. So if agents have their own users, Git must not run as the manager. */
+export function gitFor({ users }: { readonly users: AgentUsers | undefined }): Git {
+  return (cwd, ...args) => runGit(cwd, args, users === undefined ? undefined : NOBODY);
+}
+
+async function runGit(cwd: string, args: readonly string[], user: typeof NOBODY | undefined): Promise<string> {
   // Agents can write to the repository, so its hooks are not run, and Git gets none of the manager's secrets.
   const settings = ["-c", "core.hooksPath=/dev/null", "-c", "core.fsmonitor=false"];
-  const env = { PATH: process.env["PATH"], HOME: process.env["HOME"] };
+  const env = { PATH: process.env["PATH"], HOME: user === undefined ? process.env["HOME"] : "/" };
+  const plain = { file: "git", args: [...settings, ...args] };
+  const command = user === undefined ? plain : inSharedWorkspace(cwd, plain);
   try {
-    return (await promisify(execFile)("git", [...settings, ...args], { cwd, env, timeout: 300_000 })).stdout;
+    return (await promisify(execFile)(command.file, command.args, { ...user, cwd, env, timeout: 300_000 })).stdout;
   } catch (thrown) {
     const why = z.object({ stderr: z.string().min(1) }).safeParse(thrown).data?.stderr ?? "git could not be run";
     throw notExecuted(

@@ -7,6 +7,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protoco
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
 import { type Environment, PRESETS } from "./presets.ts";
+import { inSharedWorkspace } from "./shared-workspace.ts";
 import { standingInstructions } from "./turns/prompts.ts";
 
 /** What any program needs to find its files, format text and reach the network. */
@@ -93,14 +94,16 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),
   );
   const args = found.preset === "scripted" ? [runnerProgram("scripted/main", launch.build)] : found.args;
+  const presetArgs = (configured?.args ?? []).filter((arg) => !args.includes(arg));
+  const line = { file: found.file, args: [...args, ...presetArgs, ...options] };
   return {
     ...found,
+    ...(user === undefined ? line : inSharedWorkspace(launch.cwd, line)),
     mcp,
-    args: [...args, ...(configured?.args ?? []).filter((arg) => !args.includes(arg)), ...options],
     env: {
       ...env,
       ...configured?.env,
-      ...(user === undefined ? {} : { HOME: user.home }),
+      ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
       COTAL_AGENT_NAME: access.name,
       ...(driver === "program"
         ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) }
