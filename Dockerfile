@@ -1,30 +1,50 @@
 # One image for the daemons, the trust program and the CLI; the container's command selects which one runs.
 # It contains no secrets and writes only to /tmp and volumes.
 
-FROM node:24-bookworm-slim AS packages
+ARG NODE_IMAGE=node:24-bookworm-slim
+
+FROM $NODE_IMAGE AS packages
 WORKDIR /app
 COPY package.json package-lock.json ./
 # The image runs the source on its own Node, so it needs no build, packaged Node or packaged broker.
-RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund --loglevel=error
+# It does need the other optional packages, which contain prebuilt addons.
+RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error && \
+    rm -rf node_modules/@eplightning
 
-FROM node:24-bookworm-slim AS app
+FROM $NODE_IMAGE AS app
 WORKDIR /app
 ENV NODE_ENV=production NODE_COMPILE_CACHE=/app/.compiled
-COPY --from=packages /app/node_modules ./node_modules
 COPY package.json LICENSE ./
 COPY shared ./shared
 COPY services ./services
 COPY launcher ./launcher
 COPY cli ./cli
 COPY exports ./exports
-# Fill the compile cache by loading each program once. An invalid setting makes the daemons exit immediately.
-RUN for daemon in provisioner auth delivery manager serving workflow; do COTAL_DRAIN_MS=none node "services/$daemon/main.ts" >/dev/null; \
-      [ $? = 2 ] || exit 1; done; \
-    node services/trust/main.ts none >/dev/null; node cli/bin.js --help >/dev/null; \
-    # Make the files readable regardless of the checkout's umask.
-    chmod -R a+rX /app
+COPY examples/workflows ./examples/workflows
+# Make the files readable regardless of the checkout's umask.
+RUN chmod -R a+rX /app && install -d -o node -g node /app/.compiled
+COPY --from=packages /app/node_modules ./node_modules
+USER node
+RUN node launcher/container/warm-cache.ts
 
-FROM node:24-bookworm-slim
+FROM $NODE_IMAGE AS tools
+# Agents and their worktrees need Git. They share repositories, under the user ids of services/manager/host/users.ts.
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git >/dev/null && \
+    rm -rf /var/lib/apt/lists/* && \
+    git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
+    for id in $(seq 20000 20999); do \
+      echo "agent$id:x:$id:$id:Cotal agent:/managed/.homes/$id:/bin/bash" >> /etc/passwd; \
+      echo "agent$id:x:$id:" >> /etc/group; \
+    done
+# More programs for agents, separated by spaces. See docs/operations/agent-host.md.
+ARG APT_PACKAGES=""
+RUN [ -z "$APT_PACKAGES" ] || \
+    { apt-get update -qq && apt-get install -qq --no-install-recommends $APT_PACKAGES && rm -rf /var/lib/apt/lists/*; }
+ARG NPM_PACKAGES=""
+RUN --mount=type=cache,target=/tmp/npm [ -z "$NPM_PACKAGES" ] || \
+    npm install --global --cache /tmp/npm --no-audit --no-fund --loglevel=error $NPM_PACKAGES
+
+FROM tools
 LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.description="Services and CLI of Cotal, which lets AI agents work as a team" \
       org.opencontainers.image.licenses="Apache-2.0"
@@ -38,11 +58,15 @@ ENV NODE_ENV=production \
 WORKDIR /app
 COPY --from=app /app /app
 # A new volume inherits the owner of its first mount point.
-RUN install -d -o node -g node -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /managed /workspace /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+RUN install -d -o node -g node -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+    install -d -m 711 /managed && install -d -m 777 /workspace && \
+    # Lets programs in the workspace import the SDK.
+    mkdir /node_modules && ln -s /app /node_modules/cotal && \
     printf '#!/bin/sh\nexec node /app/cli/bin.js "$@"\n' > /usr/local/bin/cotal && chmod 755 /usr/local/bin/cotal
 USER node
 STOPSIGNAL SIGTERM
 EXPOSE 9464
-HEALTHCHECK --interval=15s --timeout=5s --start-period=90s --start-interval=2s --retries=4 \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:9464/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+# The image has no curl, and starting Node for each check would cost more CPU than an idle daemon uses.
+HEALTHCHECK --interval=15s --timeout=5s --start-period=90s --start-interval=1s --retries=4 \
+  CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9464 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.. 200' <&3"]
 CMD ["cotal", "--help"]

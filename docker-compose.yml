@@ -5,6 +5,7 @@
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
 #   workflow        the host of workflow runs
+#   proxy           one host port each for the loopback exchange and the gateway, however many instances they have
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
 name: cotal
@@ -19,6 +20,7 @@ x-tight: &tight
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   tmpfs: ["/tmp:mode=1777,size=16m"]
+  configs: [{ source: extra-ca, target: /etc/cotal/extra-ca.pem }]
   logging: &logging
     driver: json-file
     options: { max-size: 10m, max-file: "3" }
@@ -38,6 +40,7 @@ x-space: &space
   COTAL_LOG_LEVEL: ${COTAL_LOG_LEVEL:-info}
   HTTPS_PROXY: ${HTTPS_PROXY:-${https_proxy:-}}
   NO_PROXY: ${NO_PROXY:-${no_proxy:-}}
+  NODE_EXTRA_CA_CERTS: &extra-ca ${NODE_EXTRA_CA_CERTS:+/etc/cotal/extra-ca.pem}
 
 x-auth: &auth
   <<: *space
@@ -60,7 +63,12 @@ x-auth: &auth
 services:
   trust:
     <<: [*image, *tight]
-    build: .
+    build:
+      context: .
+      args:
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
+        APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
+        NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
     command: [node, services/trust/initialise.ts, broker]
     healthcheck: { disable: true }
     network_mode: none
@@ -68,7 +76,7 @@ services:
     volumes: [state:/state, broker-trust:/broker/trust, broker-data:/broker/data]
 
   broker:
-    image: nats:2.14-alpine
+    image: ${COTAL_BROKER_IMAGE:-nats:2.15.1-alpine}
     command: [-c, /etc/nats/nats-server.conf]
     user: "1000:1000"
     read_only: true
@@ -101,7 +109,7 @@ services:
   spaces:
     <<: [*image, *tight]
     command: [node, services/trust/initialise.ts, spaces, "${COTAL_SPACES:-main}"]
-    environment: { COTAL_SERVERS: "nats://broker:4222", COTAL_AUTH_DEV_ISSUER: *dev }
+    environment: { COTAL_SERVERS: "nats://broker:4222", COTAL_AUTH_DEV_ISSUER: *dev, NODE_EXTRA_CA_CERTS: *extra-ca }
     healthcheck: { disable: true }
     networks: [plane]
     volumes:
@@ -150,9 +158,10 @@ services:
       COTAL_AUTH_PUBLIC_TLS_KEY: ${COTAL_AUTH_PUBLIC_TLS_KEY:-}
       COTAL_AUTH_CLIENT_SERVERS: ${COTAL_AUTH_CLIENT_SERVERS:-}
     networks: [plane, outside, agents]
-    # Each instance takes the next port of a range. The loopback exchange must stay on 127.0.0.1.
     ports:
-      - "127.0.0.1:${COTAL_FACE_PORTS:-7480-7489}:7480"
+      # Any free port, to reach one instance without the proxy.
+      - "127.0.0.1::7480"
+      # Each instance takes the next port of the range. Through the proxy, all clients would share one address's limits.
       - "${COTAL_EXCHANGE_PUBLISH:-127.0.0.1:8443-8452}:8443"
     volumes: ["keys-auth:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
@@ -173,6 +182,8 @@ services:
       <<: *space
       COTAL_WORKFLOW_KEYS: /keys/{space}
       COTAL_WORKFLOW_RETENTION_DAYS: ${COTAL_WORKFLOW_RETENTION_DAYS:-}
+      # See launcher/daemon-memory.ts.
+      MALLOC_MMAP_THRESHOLD_: "131072"
     volumes: ["keys-workflow:/keys:ro,nocopy"]
     # One run may use 128 MiB for its values, and more for its journal.
     deploy: { resources: { limits: { cpus: "1", memory: 1g } } }
@@ -188,9 +199,6 @@ services:
       COTAL_SERVING_HOSTS: 127.0.0.1,localhost,serving
       COTAL_SERVING_URL: ${COTAL_SERVING_URL:-}
       COTAL_SERVING_MAX_INPUTS: ${COTAL_SERVING_MAX_INPUTS:-}
-    networks: [plane, outside]
-    # Plain HTTP, so it stays on 127.0.0.1. For other machines, add a proxy that terminates TLS.
-    ports: ["127.0.0.1:${COTAL_SERVING_PORTS:-7580-7589}:7580"]
     volumes: ["keys-serving:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 
@@ -201,15 +209,42 @@ services:
       <<: *space
       COTAL_MANAGER_KEYS: /keys/{space}
       COTAL_MANAGER_DATA: /managed/{space}
+      COTAL_MANAGER_HOMES: /managed/.homes
       # Not in the workspace, where agents could write them.
-      COTAL_MANAGER_PERSONAS: /managed/personas
+      COTAL_MANAGER_PERSONAS: /personas
+      COTAL_MANAGER_CAPACITY: ${COTAL_MANAGER_CAPACITY:-}
+      # The image's cache belongs to another user.
+      NODE_COMPILE_CACHE: /managed/.compiled
+    # The agents' API keys.
+    env_file: [{ path: agents.env, required: false }]
+    # To start, stop and clean up after agents, which each have their own user id and no capabilities.
+    user: root
+    cap_add: [CHOWN, DAC_OVERRIDE, KILL, SETGID, SETUID]
+    tmpfs: ["/tmp:mode=1777,size=512m,exec"]
     # Agents run in this container. They reach the broker, the exchange and the outside, but no other daemon.
     networks: [agents]
-    volumes: ["keys-manager:/keys:ro,nocopy", "managed:/managed", "workspace:/workspace"]
-    deploy: { resources: { limits: { cpus: "2", memory: 4g } } }
+    volumes:
+      - keys-manager:/keys:ro,nocopy
+      - managed:/managed
+      - workspace:/workspace
+      - ./deploy/personas:/personas:ro
+    deploy:
+      resources: { limits: { cpus: "${COTAL_MANAGER_CPUS:-2}", memory: "${COTAL_MANAGER_MEMORY:-4g}", pids: 8192 } }
+
+  proxy:
+    <<: [*image, *tight]
+    command: [node, launcher/container/proxy.ts, "auth-edge:7480", "auth-edge:7481", "serving:7580"]
+    restart: unless-stopped
+    networks: [plane, outside]
+    # Plain HTTP, so both must stay on 127.0.0.1.
+    ports:
+      - "127.0.0.1:${COTAL_FACE_PORTS:-7480}:7480"
+      - "127.0.0.1:${COTAL_SERVING_PORTS:-7580}:7580"
+    healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7480"] }
+    deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
 
   prometheus:
-    image: prom/prometheus:latest
+    image: ${COTAL_PROMETHEUS_IMAGE:-prom/prometheus:v3.13.1}
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -225,6 +260,9 @@ services:
       - ./deploy/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./deploy/rules.yml:/etc/prometheus/rules.yml:ro
       - prometheus:/prometheus
+    # So that an upgrade restarts it with the new rules.
+    depends_on:
+      trust: { condition: service_completed_successfully, restart: true }
     healthcheck:
       test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9090/-/ready"]
       interval: 15s
@@ -240,10 +278,14 @@ services:
     command: [--help]
     environment:
       COTAL_SERVER: nats://broker:4222
+      NODE_EXTRA_CA_CERTS: *extra-ca
     healthcheck: { disable: true }
     # Share auth-edge's network, to reach its exchange on 127.0.0.1.
     network_mode: "service:auth-edge"
     volumes: [desk:/desk]
+
+configs:
+  extra-ca: { file: "${NODE_EXTRA_CA_CERTS:-/dev/null}" }
 
 networks:
   plane: { internal: true }

@@ -2,4 +2,7 @@
 #   docker compose -f docker-compose.yml -f deploy/second-space.yml up -d
 services:
   auth-edge:
-    ports: ["127.0.0.1:${COTAL_SECOND_FACE_PORTS:-7490-7499}:7481"]
+    ports: ["127.0.0.1::7481"]
+
+  proxy:
+    ports: ["127.0.0.1:${COTAL_SECOND_FACE_PORTS:-7490}:7481"]

@@ -2,11 +2,12 @@
  * Checks whether this machine can run the container tests.
  *
  * A machine without access to an image registry can provide an idempotent `offline-images` script next to the
- * checkout. It runs first, to start Docker and create the base images.
+ * checkout. It runs first, to start Docker and create the base images. If it does not create a pinned image, the tests
+ * use its nearest one.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 
 export type Docker =
   | { readonly kind: "ready" }
@@ -16,17 +17,41 @@ export type Docker =
   | { readonly kind: "broken"; readonly reason: string };
 
 const PREPARE_MS = 600_000;
+const LOCAL_IMAGES = { COTAL_BROKER_IMAGE: "nats:2.14-alpine", COTAL_PROMETHEUS_IMAGE: "prom/prometheus:latest" };
+const LOCAL_BROKER = "cotal-test-nats:local";
 
 export function findDocker(root: string): Docker {
   const tool = join(root, "..", "shared", "tools", "offline-images");
   if (existsSync(tool) && process.getuid?.() === 0) {
     const { status } = spawnSync(tool, [], { stdio: ["ignore", 2, "inherit"], timeout: PREPARE_MS });
     if (status !== 0) return { kind: "broken", reason: `${tool} exited with ${status ?? "a signal"}` };
+    if (!useLocalImages(root)) return { kind: "broken", reason: `cannot build ${LOCAL_BROKER} from NATS_SERVER_BIN` };
   }
   if (!dockerSucceeds("info")) return { kind: "absent", reason: "no Docker daemon is running" };
   return dockerSucceeds("compose", "version")
     ? { kind: "ready" }
     : { kind: "absent", reason: "docker compose is not installed" };
+}
+
+/** Overrides each pinned image that is missing. The broker's then gets the binary that the other suites test. */
+function useLocalImages(root: string): boolean {
+  const compose = readFileSync(join(root, "docker-compose.yml"), "utf8");
+  for (const [setting, local] of Object.entries(LOCAL_IMAGES)) {
+    const pinned = new RegExp(`${setting}:-([^}]+)`).exec(compose)?.[1] ?? "";
+    if (!dockerSucceeds("image", "inspect", pinned)) process.env[setting] ??= local;
+  }
+  const binary = process.env["NATS_SERVER_BIN"] ?? "";
+  if (binary === "" || process.env["COTAL_BROKER_IMAGE"] !== LOCAL_IMAGES.COTAL_BROKER_IMAGE) return true;
+  process.env["COTAL_BROKER_IMAGE"] = LOCAL_BROKER;
+  const input = [
+    // Debian's build of nats-server needs glibc.
+    "FROM node:24-bookworm-slim",
+    `COPY --from=${LOCAL_IMAGES.COTAL_BROKER_IMAGE} /bin/busybox /usr/local/bin/wget`,
+    `COPY --chmod=755 ${basename(binary)} /usr/local/bin/nats-server`,
+    'ENTRYPOINT ["nats-server"]',
+  ].join("\n");
+  const build = ["build", "--quiet", "--tag", LOCAL_BROKER, "--file", "-", dirname(binary)];
+  return spawnSync("docker", build, { input, stdio: ["pipe", "ignore", "inherit"], timeout: PREPARE_MS }).status === 0;
 }
 
 const dockerSucceeds = (...args: readonly string[]): boolean =>

@@ -6,5 +6,5 @@ fc.configureGlobal({ seed: TEST_SEED });
 
 // The developer's own settings must not redirect a test to another broker or change its output.
 for (const name of Object.keys(process.env)) {
-  if (/^(?:COTAL_(?!TEST_|UNSAFE_TEST_)|FORCE_COLOR$)/.test(name)) Reflect.deleteProperty(process.env, name);
+  if (/^(?:COTAL_(?!TEST_|UNSAFE_TEST_|\w+_IMAGE$)|FORCE_COLOR$)/.test(name)) Reflect.deleteProperty(process.env, name);
 }

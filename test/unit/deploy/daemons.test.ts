@@ -38,10 +38,6 @@ describe.each(DAEMON_NAMES)("%s", (name) => {
     expect(read("Dockerfile")).toMatch(new RegExp(`install -d -o node .* /keys/${name} `));
   });
 
-  test("is loaded once when the image is built", () => {
-    expect(read("Dockerfile")).toMatch(new RegExp(`for daemon in [^;]*\\b${name}\\b`));
-  });
-
   test.each(own)("container %s runs it with only its own keys", (container) => {
     const text = service(container);
     expect(text).toMatch(new RegExp(`--max-semi-space-size=${semiSpaceMib}, \\S*services/${name}/main\\.`));

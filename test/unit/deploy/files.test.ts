@@ -12,14 +12,14 @@ const found = (pattern: RegExp, text: string): string[] => [
 ];
 
 const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
-  ["cluster.yml", "observability.yml", "public.yml", "second-space.yml"].includes(name),
+  ["cluster.yml", "observability.yml", "public.yml", "second-space.yml", "space-daemons.yml"].includes(name),
 );
 const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf("deploy", name))].join("\n");
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
   const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose);
   const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
-  expect(overlays.length).toBe(4);
+  expect(overlays.length).toBe(5);
   expect(documented.toSorted()).toEqual(read.toSorted());
   expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);
 });
@@ -97,7 +97,8 @@ test("A.03 daemon replicas have distinct ports and names, and time to drain", ()
     expect(of(base, name)).not.toContain("container_name");
     for (const host of found(/:-((?:[\d.]+:)?[\d-]+)\}:\d/g, of(base, name))) expect(host).toMatch(/\d-\d/);
   }
-  expect(found(/:-((?:[\d.]+:)?[\d-]+)\}:\d/g, of(base, "auth-edge"))).toHaveLength(2);
+  expect(found(/:-((?:[\d.]+:)?[\d-]+)\}:\d/g, of(base, "auth-edge"))).toHaveLength(1);
+  expect(of(base, "auth-edge")).toContain('"127.0.0.1::7480"');
   const grace = Number(/^x-daemon[^]*?stop_grace_period: (\d+)s/m.exec(textOf("docker-compose.yml"))?.[1]);
   expect(grace * 1000).toBeGreaterThan(
     Number(/`COTAL_DRAIN_MS` \| `(\d+)`/.exec(textOf("docs", "reference/settings.md"))?.[1]),
