@@ -1,5 +1,5 @@
 /**
- * The Compose deployment: startup, sign-in, metrics, scaling, restarts, kills and shutdown.
+ * The Compose deployment: startup, sign-in, metrics, agents, scaling, restarts, kills and shutdown.
  *
  * The tests share one project and must run in order.
  */
@@ -7,26 +7,35 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { exchangeOnce } from "../../cli/auth/sign-in.ts";
 import { signedIn } from "../../cli/signed-in.ts";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { connect } from "../../shared/client/index.ts";
+import { DAEMONS, DAEMON_NAMES } from "../../shared/trust/daemons.ts";
+import { scratchDirectory } from "../compat/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { stopAllProcesses, eventually, textsOf } from "../support/cli.ts";
-import { type Compose, type Container, composeProject } from "../support/compose.ts";
+import { type Compose, type Container, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
+import { POLL, definePersonas, expectReviewSurvivesKills, servingSetup } from "../support/compose-team.ts";
+import { expectServingExample } from "../support/serving/example.ts";
+import { expectAgentsIsolated } from "./isolation.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
 const ROOT = join(import.meta.dirname, "..", "..");
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery"] as const;
 const ONE_SHOTS = ["trust", "spaces"] as const;
 /** Each service's volumes and write access. A daemon has only its own keys. */
 const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   trust: { state: true, "broker-trust": true, "broker-data": true },
-  spaces: { state: true, desk: true, "keys-provisioner": true, "keys-auth": true, "keys-delivery": true },
+  spaces: { state: true, desk: true, ...Object.fromEntries(DAEMON_NAMES.map((name) => [`keys-${name}`, true])) },
   broker: { "broker-trust": false, "broker-data": true },
   provisioner: { "keys-provisioner": false },
   "auth-plane": { "keys-auth": false },
   "auth-edge": { "keys-auth": false },
   delivery: { "keys-delivery": false },
+  workflow: { "keys-workflow": false },
+  serving: { "keys-serving": false },
+  manager: { "keys-manager": false, managed: true, workspace: true },
+  proxy: {},
   prometheus: { prometheus: true },
 };
 /** Generous, because no test asserts on elapsed time. */
@@ -48,15 +57,11 @@ afterAll(async () => {
 const serviceOf = ({ Config }: Container): string => Config.Labels["com.docker.compose.service"] ?? "";
 const isIn = (names: readonly string[], one: Container): boolean => names.includes(serviceOf(one));
 
-/** Connects from the host through the exchange's current published port. */
-async function sessionAs(actor: string): Promise<Session> {
-  await project.desk();
-  return agents.as(actor);
-}
-
 test("A.05 starts without configuration, in read-only, unprivileged containers with separate keys", async () => {
   const all = await project.containers();
-  expect(all.map(serviceOf).toSorted()).toEqual([...DAEMONS, ...ONE_SHOTS, "broker", "prometheus"].toSorted());
+  expect(all.map(serviceOf).toSorted()).toEqual(
+    [...DAEMON_SERVICES, ...ONE_SHOTS, "broker", "proxy", "prometheus"].toSorted(),
+  );
   for (const one of all) {
     const service = serviceOf(one);
     const isOneShot = isIn(ONE_SHOTS, one);
@@ -66,10 +71,10 @@ test("A.05 starts without configuration, in read-only, unprivileged containers w
       service,
       ReadonlyRootfs: true,
       CapDrop: ["ALL"],
-      CapAdd: null,
+      CapAdd: service === "manager" ? ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"] : null,
       SecurityOpt: ["no-new-privileges:true"],
     });
-    expect(["node", "nobody", "1000:1000"]).toContain(one.Config.User);
+    expect(service === "manager" ? ["root"] : ["node", "nobody", "1000:1000"]).toContain(one.Config.User);
     expect([service, isOneShot || (Memory > 0 && NanoCpus > 0)]).toEqual([service, true]);
     const volumes = one.Mounts.flatMap(({ Name, RW }) =>
       Name === undefined ? [] : [[Name.replace(`${project.name}_`, ""), RW]],
@@ -118,6 +123,34 @@ test("the CLI runs in a container next to the exchange", async () => {
   expect(JSON.parse(out)).toMatchObject({ kind: "space", auth: "user" });
 });
 
+test("the image has the example workflow, and a compile cache that a daemon uses", async () => {
+  const daemon = `node --max-semi-space-size=${DAEMONS.delivery.semiSpaceMib} services/delivery/main.ts`;
+  const debug = `NODE_DEBUG_NATIVE=COMPILE_CACHE COTAL_DRAIN_MS=none ${daemon} 2>&1 | grep delivery/main.ts`;
+  const out = await project.compose("exec", "-T", "delivery", "sh", "-ec", `cotal init /tmp/team; ${debug}`);
+  expect(out).toContain("Created /tmp/team/review.js");
+  expect(out).toContain("was accepted");
+});
+
+test("each agent has its own user, and can open no file of the manager or of another agent", async () => {
+  await expectAgentsIsolated(project, await agents.as("cli"));
+  await agents.closeAll();
+});
+
+test("agents share a network with no daemon but the exchange", async () => {
+  const all = await project.containers();
+  const on = (network: string): string[] =>
+    all
+      .filter((one) => `${project.name}_${network}` in one.NetworkSettings.Networks)
+      .map(serviceOf)
+      .toSorted();
+  expect(on("agents")).toEqual(["auth-edge", "broker", "manager", "prometheus"]);
+  expect([...on("plane"), ...on("outside")]).not.toContain("manager");
+});
+
+test("the Serving guide's example starts one run per build", async () => {
+  await expectServingExample(await servingSetup(project, scratchDirectory()));
+});
+
 type Target = { readonly labels: { readonly job: string }; readonly health: string };
 type Result = { readonly value: readonly [number, string] };
 
@@ -126,9 +159,9 @@ async function ask<T>(path: string): Promise<T> {
   return answer.data;
 }
 
-/** Waits until Prometheus has scraped exactly these instance counts. */
+/** Waits until Prometheus has scraped exactly these instance counts, and one instance of each other daemon. */
 async function expectScraped(counts: Readonly<Record<string, number>>): Promise<void> {
-  const wanted = Object.entries({ ...counts, prometheus: 1 }).flatMap(([job, n]) => Array<string>(n).fill(`${job} up`));
+  const wanted = [...DAEMON_SERVICES, "prometheus"].flatMap((job) => Array<string>(counts[job] ?? 1).fill(`${job} up`));
   const found = await eventually(
     async () => {
       const { activeTargets } = await ask<{ readonly activeTargets: readonly Target[] }>("targets?state=active");
@@ -154,7 +187,7 @@ async function expectFigure(query: string, wanted: readonly number[]): Promise<v
 }
 
 test("A.02 Prometheus sees every daemon up, and knows each metric that an alert or the dashboard names", async () => {
-  await expectScraped({ provisioner: 1, "auth-plane": 1, "auth-edge": 1, delivery: 1 });
+  await expectScraped({});
   const metadata = await ask<readonly { readonly metric: string }[]>("targets/metadata");
   const known = new Set(metadata.flatMap(({ metric }) => [metric, `${metric}_bucket`]));
   const text = ["rules.yml", "grafana/dashboard.json"]
@@ -171,7 +204,7 @@ test("A.02 Prometheus sees every daemon up, and knows each metric that an alert 
 test("A.03 when scaled out, every edge enrols users and each member has one writer", async () => {
   const scale = ["delivery=3", "auth-edge=2", "auth-plane=2"].flatMap((one) => ["--scale", one]);
   await project.compose("up", "--detach", "--no-recreate", "--wait", "--wait-timeout", "300", ...scale);
-  await expectScraped({ provisioner: 1, "auth-plane": 2, "auth-edge": 2, delivery: 3 });
+  await expectScraped({ "auth-plane": 2, "auth-edge": 2, delivery: 3 });
   await expectFigure("sum by (space) (cotal_auth_plane_held)", [1]);
   await expectFigure("sum by (space, group) (cotal_delivery_group_held)", [1]);
   const instances = await eventually(
@@ -194,9 +227,23 @@ test("A.03 when scaled out, every edge enrols users and each member has one writ
   await expectFigure('count (sum by (instance) (cotal_auth_exchanges_total{job="auth-edge", result="ok"}) > 2)', [2]);
 });
 
+test("the exchange keeps its address while either edge is stopped", async () => {
+  // Later tests restart the edges and use this state without refreshing it.
+  await project.desk();
+  for (const { Id } of await project.of("auth-edge")) {
+    await project.shell(`docker stop ${Id}`);
+    await expect
+      .poll(() => exchangeOnce({ state: project.state, space: "main" }, "alice"), POLL)
+      .toHaveProperty("owner");
+    await project.shell(`docker start ${Id}`);
+  }
+  const healthy = { State: { Health: { Status: "healthy" } } };
+  await expect.poll(() => project.of("auth-edge"), POLL).toMatchObject([healthy, healthy]);
+});
+
 test("A.03 restarting each service under traffic delivers acknowledged messages once", async () => {
-  const reader = await sessionAs("reader");
-  const writer = await sessionAs("writer");
+  const reader = await agents.as("reader");
+  const writer = await agents.as("writer");
   await expectDurable(reader, "load");
   const seen: string[] = [];
   const reading = (async () => {
@@ -218,8 +265,6 @@ test("A.03 restarting each service under traffic delivers acknowledged messages 
     await project.compose("restart", "--timeout", "30", service);
     const again = ["--no-recreate", "--no-deps", "--scale", `${service}=${length}`, service];
     await project.compose("up", "--detach", "--wait", "--wait-timeout", "300", ...again);
-    // Its published port may change.
-    if (service === "auth-edge") await project.desk();
     await expect.poll(() => acked.length, { timeout: PATIENCE_MS }).toBeGreaterThan(before + 20);
   }
   over.abort();
@@ -240,10 +285,10 @@ test("A.05 no container restarted unexpectedly or logged an error", async () => 
 });
 
 test("A.03 killing all writers and plane holders loses no copy", async () => {
-  const away = await sessionAs("away");
+  const away = await agents.as("away");
   await expectDurable(away, "general");
   await away.close();
-  const writer = await sessionAs("writer");
+  const writer = await agents.as("writer");
   for (const service of ["delivery", "auth-plane"]) {
     for (const one of await project.of(service)) await project.crash(one);
   }
@@ -253,7 +298,7 @@ test("A.03 killing all writers and plane holders loses no copy", async () => {
   expect(last).toBeGreaterThan(0);
   // Fan-out has resumed and every member has the last post.
   await expectFigure(`max(cotal_delivery_fanout_position) >= bool ${last}`, [1]);
-  const back = await sessionAs("away");
+  const back = await agents.as("away");
   await expectDurable(back, "general");
   const texts = new Set<string>();
   for await (const item of back.inbox()) {
@@ -262,7 +307,7 @@ test("A.03 killing all writers and plane holders loses no copy", async () => {
   }
   await back.close();
   const newcomer = await eventually(
-    () => sessionAs("after_the_kill").catch(() => undefined),
+    () => agents.as("after_the_kill").catch(() => undefined),
     (session) => session !== undefined,
     PATIENCE_MS,
   );
@@ -272,8 +317,14 @@ test("A.03 killing all writers and plane holders loses no copy", async () => {
   expect(restarts.map(({ RestartCount }) => RestartCount)).toEqual([1, 1, 1]);
 });
 
+test("the review workflow finishes although its host, the manager and the broker are killed", async () => {
+  const owner = await agents.as("cli");
+  await definePersonas(owner, "scripted");
+  await expectReviewSurvivesKills(project, owner);
+});
+
 test("A.02 every daemon drains and exits with 0 on stop", async () => {
   await project.compose("stop", "--timeout", "60");
-  const ended = (await project.containers()).filter((one) => isIn(DAEMONS, one));
+  const ended = (await project.containers()).filter((one) => isIn(DAEMON_SERVICES, one));
   expect(ended.map((one) => [serviceOf(one), one.State.ExitCode])).toEqual(ended.map((one) => [serviceOf(one), 0]));
 });

@@ -7,14 +7,19 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { DockerComposeEnvironment, Wait, getContainerRuntimeClient } from "testcontainers";
+import { DAEMONS, DAEMON_NAMES } from "../../shared/trust/daemons.ts";
 import { type Item, type Running, cli, startCli } from "./cli.ts";
 import { freePort } from "./nats-server.ts";
 import { recordState, printed } from "./printed.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 
+export const DAEMON_SERVICES: readonly string[] = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
+
 /** Matches error lines from the daemons, broker and Prometheus. */
 const ERROR = /"level":"(?:error|fatal)"|\[(?:ERR|FTL)\]|level=(?:ERROR|error)/;
+/** A login without credentials. A daemon sends these to diagnose a login that took too long on a busy machine. */
+const PROBE = /cid:\d+ - authentication error$/;
 /** Expected rejections: external clients that reconnect before the auth service is back, or that a test denies. */
 const REFUSALS = [
   "authentication error",
@@ -43,6 +48,7 @@ export type Container = {
     readonly SecurityOpt: readonly string[] | null;
     readonly Init: boolean | null;
   };
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, unknown>> };
   readonly Mounts: readonly { readonly Name?: string; readonly Destination: string; readonly RW: boolean }[];
 };
 
@@ -73,7 +79,7 @@ export type Compose = {
   readonly crash: (container: Container) => Promise<void>;
   /** The host state directory that `cotal` uses for this space. */
   readonly state: string;
-  /** Recreates the operator state using the given edge's exchange (by default the first). */
+  /** Recreates the operator state using the given edge's exchange (by default the proxy). */
   readonly desk: (edge?: Container) => Promise<string>;
   readonly json: (...args: readonly string[]) => Promise<Item[]>;
   readonly start: (...args: readonly string[]) => Running;
@@ -88,9 +94,9 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     COTAL_IMAGE: "cotal:test",
     COTAL_BROKER_PUBLISH: `127.0.0.1:${port}`,
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
+    COTAL_FACE_PORTS: String(await freePort()),
+    COTAL_SERVING_PORTS: String(await freePort()),
     // Any free port for each instance.
-    COTAL_FACE_PORTS: "0",
-    COTAL_SERVING_PORTS: "0",
     COTAL_EXCHANGE_PUBLISH: "127.0.0.1:0",
     ...settings,
   };
@@ -107,8 +113,8 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
   const server = `nats://127.0.0.1:${port}`;
   const host = { COTAL_STATE: state, COTAL_SERVER: server };
   const logs = (): Promise<string> => compose("logs", "--no-color", "--no-log-prefix");
-  const gateway = async (): Promise<string> => {
-    const network = await docker.network.getById(`${name}_outside`).inspect();
+  const gateway = async (suffix: string): Promise<string> => {
+    const network = await docker.network.getById(`${name}_${suffix}`).inspect();
     return network.IPAM?.Config?.[0]?.Gateway ?? "";
   };
   return {
@@ -142,10 +148,12 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     },
     logs,
     errors: async () => {
-      const outside = `[ERR] ${await gateway()}:`;
+      // Docker may publish the broker's port on either network.
+      const hosts = await Promise.all(["outside", "agents"].map(gateway));
       const isRefused = (line: string): boolean =>
-        line.includes(outside) && REFUSALS.some((refusal) => line.includes(refusal));
-      return (await logs()).split("\n").filter((line) => ERROR.test(line) && !isRefused(line));
+        hosts.some((address) => line.includes(`[ERR] ${address}:`)) &&
+        REFUSALS.some((refusal) => line.includes(refusal));
+      return (await logs()).split("\n").filter((line) => ERROR.test(line) && !isRefused(line) && !PROBE.test(line));
     },
     crash: async ({ Id }) => {
       // Docker treats `docker kill` as intentional and would not apply the restart policy.
@@ -155,7 +163,7 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     },
     state,
     desk: async (edge) => {
-      const index = edge?.Config.Labels["com.docker.compose.container-number"] ?? "1";
+      const index = edge?.Config.Labels["com.docker.compose.container-number"] ?? "";
       await run(join(root, "deploy", "desk"), [state, index]);
       return state;
     },

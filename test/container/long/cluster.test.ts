@@ -7,14 +7,13 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { agentsOf } from "../../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/cli.ts";
-import { type Compose, composeProject } from "../../support/compose.ts";
+import { type Compose, DAEMON_SERVICES, composeProject } from "../../support/compose.ts";
 import { checkout, documentedCommand } from "../../support/documented.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
 const BROKERS = ["broker", "broker-2", "broker-3"] as const;
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery"] as const;
 const FILES = documentedCommand("operations/deploy.md", "docker-compose.yml:deploy/cluster.yml");
 const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
 const DOCTOR = documentedCommand("operations/deploy.md", "docker compose run --rm --no-deps cli doctor");
@@ -52,7 +51,8 @@ async function expectHealthy(): Promise<void> {
 
 test("A.06 starts three clustered brokers and two of each daemon, with no doctor findings", async () => {
   for (const service of BROKERS) expect([service, (await project.of(service)).length]).toEqual([service, 1]);
-  for (const service of DAEMONS) expect([service, (await project.of(service)).length]).toEqual([service, 2]);
+  for (const service of DAEMON_SERVICES)
+    expect([service, (await project.of(service)).length]).toEqual([service, service === "manager" ? 1 : 2]);
   for (const service of BROKERS) {
     const asked = ["exec", "-T", service, "wget", "-q", "-O", "-"];
     const routed = JSON.parse(await project.compose(...asked, "http://127.0.0.1:8222/routez")) as {

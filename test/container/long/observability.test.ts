@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/cli.ts";
-import { type Compose, composeProject } from "../../support/compose.ts";
+import { type Compose, DAEMON_SERVICES, composeProject } from "../../support/compose.ts";
 import { checkout, documentedCommand } from "../../support/documented.ts";
 import { freePort } from "../../support/nats-server.ts";
 import { take } from "../../support/sessions.ts";
@@ -15,7 +15,6 @@ import { take } from "../../support/sessions.ts";
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
 const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery"] as const;
 /** Started on demand. */
 const ONE_SHOTS = ["trust", "spaces", ""] as const;
 /** Images available only from a registry. */
@@ -91,7 +90,7 @@ type Rules = {
 };
 
 test("A.02 every target of the overlay is up, and every rule is evaluated without an error", async () => {
-  const wanted = [...DAEMONS, "prometheus", ...(without.includes("broker-exporter") ? [] : ["broker"])];
+  const wanted = [...DAEMON_SERVICES, "prometheus", ...(without.includes("broker-exporter") ? [] : ["broker"])];
   const scraped = await eventually(
     async () => {
       const { activeTargets } = await ask<{ readonly activeTargets: readonly Target[] }>(

@@ -24,9 +24,8 @@ import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { LocalExchangeFile } from "../../../shared/protocol/api/exchange-shapes.ts";
 import { type Item, stopAllProcesses, eventually } from "../../support/cli.ts";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
-import { type Compose, composeProject } from "../../support/compose.ts";
+import { type Compose, DAEMON_SERVICES, composeProject } from "../../support/compose.ts";
 import { blockWith, checkout, commandsOf, documentedCommand } from "../../support/documented.ts";
-import { freePort } from "../../support/nats-server.ts";
 import { presentBearer, presentFile } from "../../support/presented.ts";
 import { failure } from "../../support/refusal.ts";
 import { take, texts } from "../../support/sessions.ts";
@@ -34,7 +33,6 @@ import { CHANNEL, NOTHING_LOST, compare, readBackIds, startTraffic } from "../..
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery"] as const;
 /** Generous, because no test asserts on elapsed time. */
 const PATIENCE_MS = 180_000;
 /** The containers' user, which must own the backup directory. */
@@ -58,8 +56,7 @@ const agents = agentsOf(() => project);
 beforeAll(async () => {
   mkdirSync(backups);
   if (process.getuid?.() === 0) chownSync(backups, CONTAINER_UID, CONTAINER_UID);
-  // A fixed port for the loopback exchange, so that a restart keeps it.
-  const settings = { COTAL_IMAGE: IMAGE, COTAL_FACE_PORTS: String(await freePort()) };
+  const settings = { COTAL_IMAGE: IMAGE };
   project = await composeProject({ root: place.root, settings });
 });
 // Two sessions of one name share its copies.
@@ -177,7 +174,7 @@ test("A.07 key rotation interrupts no traffic and invalidates old credentials", 
 test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   const image = async (): Promise<string[]> =>
     (await project.containers())
-      .filter((one) => DAEMONS.some((name) => name === one.Config.Labels["com.docker.compose.service"]))
+      .filter((one) => DAEMON_SERVICES.some((name) => name === one.Config.Labels["com.docker.compose.service"]))
       .map(({ Image }) => Image);
   const [old] = await image();
   const broker = await madeAt("broker");
@@ -194,13 +191,13 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   expect(compare(counted)).toMatchObject(NOTHING_LOST);
   const after = await image();
   expect(new Set(after).size).toBe(1);
-  expect(after).toHaveLength(DAEMONS.length);
+  expect(after).toHaveLength(DAEMON_SERVICES.length);
   expect(after[0]).not.toBe(old);
   // Each daemon was recreated once and the broker never. Scheduled commands restart neither.
   expect(await madeAt("broker")).toEqual(broker);
-  const made = await Promise.all(DAEMONS.map(madeAt));
+  const made = await Promise.all(DAEMON_SERVICES.map(madeAt));
   await run(documentedCommand("operations/upgrade.md", "docker compose up -d --no-recreate"));
-  expect(await Promise.all(DAEMONS.map(madeAt))).toEqual(made);
+  expect(await Promise.all(DAEMON_SERVICES.map(madeAt))).toEqual(made);
   expect(await madeAt("broker")).toEqual(broker);
   await run(DOCTOR);
 });

@@ -97,6 +97,12 @@ test("W2.01 access to one space gives none to the other", async () => {
   }
 });
 
+test("an agent of the second space signs in at that space's exchange", async () => {
+  writeFileSync(join(place.root, "deploy", "personas", "helper.md"), "---\nagent: scripted\n---\n");
+  expect(await project.json("spawn", "helper", "--space", "lab")).toMatchObject([{ name: "helper", state: "idle" }]);
+  await project.json("despawn", "helper", "--space", "lab");
+});
+
 /** The certificate served on a local port, verified against the test CA. */
 function shownAt(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
@@ -114,7 +120,10 @@ test("W10.04 the public exchange requires TLS and reloads a renewed certificate"
   // A public exchange requires an identity provider, which this test never contacts.
   const provider = { COTAL_IDP_ISSUER: "https://login.example.com", COTAL_IDP_AUDIENCE: "cotal" };
   const listens = { COTAL_AUTH_PUBLIC: "main=0.0.0.0:8443" };
-  settings({ COMPOSE_FILE: FILES.join(":"), ...TWO_SPACES, ...provider, ...listens });
+  writeFileSync(join(place.root, "ca.pem"), authority.ca);
+  // The shell's value would override the one in .env.
+  vi.stubEnv("NODE_EXTRA_CA_CERTS", undefined);
+  settings({ COMPOSE_FILE: FILES.join(":"), ...TWO_SPACES, ...provider, ...listens, NODE_EXTRA_CA_CERTS: "ca.pem" });
   await project.shell(`${AGAIN} --wait`);
   await project.desk();
   const port = Number((await project.compose("port", "auth-edge", "8443")).trim().split(":").at(-1));
@@ -136,6 +145,28 @@ test("W10.04 the public exchange requires TLS and reloads a renewed certificate"
   );
   expect(shown).toBe(renewed);
   expect((await project.of("auth-edge")).map(({ State }) => State.StartedAt)).toEqual([edge?.State.StartedAt]);
+});
+
+test("the daemons trust NODE_EXTRA_CA_CERTS, and warn that every user of the provider can join", async () => {
+  const request = 'console.log((await fetch("https://localhost:8443/jwks")).status)';
+  expect(await project.compose("exec", "-T", "auth-edge", "node", "-e", request)).toBe("200\n");
+  expect(await project.logs()).toContain("Anyone with an account at the identity provider can join");
+});
+
+test("a space's own daemon scales alone and mounts only that space's keys", async () => {
+  const digests = (service: string, directory: string): Promise<string> =>
+    project.compose("exec", "-T", service, "sh", "-c", `cd ${directory}; find . -type f | sort | xargs sha256sum`);
+  const [main, lab] = [await digests("delivery", "/keys/main"), await digests("delivery", "/keys/lab")];
+  settings({ COMPOSE_FILE: [...FILES.slice(0, 2), "deploy/space-daemons.yml"].join(":"), ...TWO_SPACES });
+  await project.shell(`${documentedCommand("operations/deploy.md", `${AGAIN} --scale delivery-lab=3`)} --wait`);
+  expect([await digests("delivery", "/keys"), await digests("delivery-lab", "/keys")]).toEqual([main, lab]);
+  await project.desk();
+  for (const [space, count] of Object.entries({ main: 1, lab: 3 })) {
+    const instances = async () =>
+      (await project.json("endpoints", "--space", space)).filter(({ endpoint }) => endpoint === "delivery");
+    await expect.poll(instances, { timeout: PATIENCE_MS }).toHaveLength(count);
+    expect(textsOf(await project.json("history", "general", "--space", space))).toEqual([`of ${space}`]);
+  }
 });
 
 test("A.05 no container restarted unexpectedly or logged an error", async () => {

@@ -1,0 +1,173 @@
+/**
+ * Gemini CLI with a scripted model in the manager's container, and a restore of agents, runs and Serving operations.
+ *
+ * The tests share one project and must run in order.
+ */
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { execa } from "execa";
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { agentsOf as managedAgents } from "../../../shared/client/agents/agents.ts";
+import { runsOf } from "../../../shared/client/runs/index.ts";
+import agentPackages from "../../agents/package.json" with { type: "json" };
+import { modelEnvironment } from "../../agents/team-model.ts";
+import { agentsOf } from "../../support/agents.ts";
+import { textsOf } from "../../support/cli.ts";
+import {
+  POLL,
+  expectAwaitingApproval,
+  expectReviewCompletes,
+  expectReviewSurvivesKills,
+  servingSetup,
+  startReview,
+} from "../../support/compose-team.ts";
+import { type Compose, composeProject } from "../../support/compose.ts";
+import { blockWith, checkout, commandsOf } from "../../support/documented.ts";
+import { type ExampleSetup, expectServingExample } from "../../support/serving/example.ts";
+
+vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
+
+const GEMINI = "@google/gemini-cli";
+/** Runs the model beside the manager, and cuts the third-party program off from the outside. */
+const OVERLAY = `
+services:
+  manager:
+    command: [sh, -c, "node /model.mts 8099 & exec node services/manager/main.ts"]
+    volumes: ["./test/agents/team-model.ts:/model.mts:ro"]
+networks:
+  agents: { internal: true }
+`;
+
+const place = checkout();
+const [backups, caller] = [join(place.root, "backups"), join(place.root, "caller")];
+let project: Compose;
+let serving: ExampleSetup;
+const sessions = agentsOf(() => project);
+
+function writeSettings(file: string, settings: Record<string, string>): void {
+  const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
+  writeFileSync(join(place.root, file), lines.join(""));
+}
+
+beforeAll(async () => {
+  for (const directory of [backups, caller]) mkdirSync(directory);
+  chmodSync(backups, 0o777);
+  writeFileSync(join(place.root, "model.yml"), OVERLAY);
+  const COTAL_NPM_PACKAGES = `${GEMINI}@${agentPackages.dependencies[GEMINI]}`;
+  writeSettings(".env", { COMPOSE_FILE: "docker-compose.yml:model.yml", COTAL_NPM_PACKAGES });
+  writeSettings("agents.env", modelEnvironment("http://127.0.0.1:8099"));
+  project = await composeProject({ root: place.root, settings: { COTAL_IMAGE: "cotal:test-agents" } });
+  await run(blockWith("operations/agent-host.md", "cotal team up"));
+  serving = await servingSetup(project, caller);
+});
+afterEach(() => sessions.closeAll());
+afterAll(async () => {
+  await project?.down();
+  place.remove();
+});
+
+const run = (commands: string, exitCode = 0): Promise<string> =>
+  project.shell(
+    commands.replaceAll(/(?<=-v |[<>] )\/backups/g, backups).replaceAll("nats://127.0.0.1:4222", project.server),
+    exitCode,
+  );
+
+/** Returns the last of the `count` replies. */
+async function askCoder(text: string, count = 1): Promise<unknown> {
+  await expect
+    .poll(() => project.json("ps"), POLL)
+    .toContainEqual(expect.objectContaining({ name: "coder", state: "idle" }));
+  await project.json("dm", "coder", text);
+  const items = await project.json("tail", "--dm", "--count", String(count), "--timeout", "120");
+  return textsOf(items.filter(({ kind }) => kind === "dm")).at(-1);
+}
+
+test("one real agent asks another for a person, and remembers it in a new container", async () => {
+  expect(await askCoder("ask reviewer answer by tool", 2)).toContain("reviewer says ANSWER BY TOOL");
+  expect(await askCoder("ask reviewer is it ready?", 2)).toContain("reviewer says IS IT READY?");
+  await run("docker compose up -d --wait --no-deps --force-recreate manager");
+  expect(await askCoder("recall")).toContain("answer by tool");
+  await project.json("despawn", "reviewer");
+});
+
+test("the review workflow finishes with real agents although its host, the manager and the broker are killed", async () => {
+  await expectReviewSurvivesKills(project, await sessions.as("cli"));
+});
+
+test("the Serving example completes an operation, and its application then stops", async () => {
+  await expectServingExample(serving);
+});
+
+const callerFiles = ["--profile", join(caller, "ci.json"), "--key", join(caller, "ci.pem")];
+const operation = (id: string) => project.json("serving", "status", id, ...callerFiles);
+
+async function restoreOnNewVolumes(beforeStart = "true"): Promise<void> {
+  await sessions.closeAll();
+  await run("docker compose down --volumes");
+  await run(beforeStart);
+  for (const command of commandsOf(blockWith("operations/backup.md", "spaces cotal restore")))
+    await run(command, command.includes("cotal restore") ? 3 : 0);
+  await project.desk();
+}
+
+/** The steps that the manual lists for Serving after a restore. */
+async function restartApplication(owner: string): Promise<void> {
+  await project.json("endpoint", "assign", "com.example.builds", "--owner", owner);
+  const profile = join(caller, "ci.json");
+  await project.json("serving", "policy", "builds", "ci", "--public-key", join(caller, "ci.pub"), "--profile", profile);
+  writeFileSync(profile, readFileSync(profile, "utf8").replace(/http[^"]+/, serving.url ?? ""));
+  const application = execa("node", ["builds.mjs"], {
+    cwd: caller,
+    env: serving.env,
+    stderr: "inherit",
+    reject: false,
+  });
+  onTestFinished(async () => {
+    application.kill("SIGINT");
+    await application;
+  });
+}
+
+/** Needs its agent again after the checkpoint. */
+const LATER_TURN = `const agent = await spawn("reviewer");
+await checkpoint("go", "Continue?", { timeout: "1d" });
+cotal.output((await turn(agent, { name: "after", prompt: "still here" })).note);`;
+
+test("A.07 agents, waiting runs and Serving operations are restored on new volumes, and finish", async () => {
+  const before = await sessions.as("cli");
+  const review = await startReview(before);
+  await expectAwaitingApproval(before, review);
+  const { runId } = await runsOf(before).start({ source: LATER_TURN });
+  await expect.poll(async () => (await runsOf(before).steps(runId)).steps, POLL).toHaveLength(2);
+  const completed = await operation("4711");
+  const sending = project.start("serving", "send", "4712", "d670460", ...callerFiles);
+  await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "pending" }]);
+  sending.process.kill("SIGKILL");
+  await run(blockWith("operations/backup.md", "spaces cotal backup"));
+  await run(blockWith("operations/backup.md", "tar -c"));
+
+  await restoreOnNewVolumes();
+
+  const owner = await sessions.as("cli");
+  const runs = runsOf(owner);
+  for (const id of [review, runId]) {
+    expect(await runs.get(id)).toMatchObject({ state: "paused" });
+    await runs.resume(id);
+  }
+  await expect.poll(() => runs.answer(runId), POLL).toBeDefined();
+  await expectReviewCompletes(owner, review);
+  await expect.poll(() => runs.get(runId), POLL).toHaveProperty("endedAt");
+  const { state, output, error } = await runs.get(runId);
+  expect({ state, output, error }).toEqual({ state: "completed", output: "STILL HERE" });
+  await expect.poll(() => managedAgents(owner).list(), POLL).toMatchObject({ agents: [{ name: "coder" }] });
+  await restartApplication((await managedAgents(owner).get("coder")).owner);
+  expect(await operation("4711")).toEqual(completed);
+  await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "completed" }]);
+  await sessions.closeAll();
+  expect(await askCoder("hello")).toContain("HELLO");
+});
+
+test("with a copy of the manager's volumes, a restored agent keeps its conversation", async () => {
+  await restoreOnNewVolumes(blockWith("operations/backup.md", "tar -x"));
+  expect(await askCoder("recall")).toContain("answer by tool");
+});
