@@ -1,8 +1,12 @@
 /** The workflow host: runs durable programs that direct agents and people. */
+import { setFlagsFromString } from "node:v8";
 import { runService } from "../../shared/service/run.ts";
 import { workflowConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { workflowTelemetry } from "./telemetry.ts";
+
+// An unloaded run is garbage in the old generation, which V8 otherwise lets grow to four times its live size.
+setFlagsFromString("--heap-growing-percent=50");
 
 await runService("workflow", workflowConfig, (context) => {
   const telemetry = workflowTelemetry(context);

@@ -106,7 +106,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   }
   await restoreServing(nc, folder, manifest, specs);
   await ensureStreams(nc, specs);
-  await restoreWorkflows(nc, folder, manifest);
+  await restoreWorkflows(nc, folder, manifest, plan);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);
   const authority: AuthorityOptions = {

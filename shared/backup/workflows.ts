@@ -15,10 +15,11 @@ import { ErrorCode } from "../protocol/base/errors.ts";
 import { encodeJson, parseJson } from "../protocol/base/json.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { Activation, Admission, RUN_RECORD_KINDS, admissionKey, runRecordKey } from "../protocol/run/records.ts";
-import { RunRow, workflowKey } from "../protocol/run/rows.ts";
+import { RunRow, ScheduleRow, workflowKey } from "../protocol/run/rows.ts";
 import { Line, type Manifest } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
+import type { Plan } from "./plan.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
@@ -50,10 +51,20 @@ async function* rowLines(nc: NatsConnection, bucket: string, filter: string): As
 }
 
 /** Writes into empty streams. */
-export async function restoreWorkflows(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
+export async function restoreWorkflows(
+  nc: NatsConnection,
+  folder: string,
+  manifest: Manifest,
+  plan: Plan,
+): Promise<void> {
   if (!manifest.files.some(({ name }) => name === WORKFLOWS_FILE)) return;
   const { bucket, wfj } = spaceNames(manifest.space);
   const { append } = createWriter({ nc });
+  const newUids = new Map([...plan.enrolled.values()].map(({ previousUid, uid }) => [previousUid, uid]));
+  const withNewStarter = <Row extends { starterUid: string }>(row: Row): Row => ({
+    ...row,
+    starterUid: newUids.get(row.starterUid) ?? row.starterUid,
+  });
   const runs = new Map<string, RunRow>();
   const fencingTokens = new Map<string, number>();
   for await (const { subject, data: base64 } of readLines(folder, WORKFLOWS_FILE, Line)) {
@@ -70,9 +81,11 @@ export async function restoreWorkflows(nc: NatsConnection, folder: string, manif
     }
     const [run, admission] = [RunRow.safeParse(value).data, Admission.safeParse(value).data];
     const target = admission === undefined ? subject : kvKey(name, admissionKey("restored", admission.runId));
+    const schedule = ScheduleRow.safeParse(value).data;
     runs.delete(subject);
-    if (run === undefined) await append(bucketStream(name), target, data);
-    else runs.set(subject, run);
+    if (run === undefined)
+      await append(bucketStream(name), target, schedule ? encodeJson(withNewStarter(schedule)) : data);
+    else runs.set(subject, withNewStarter(run));
   }
   for (const [subject, run] of runs) {
     await append(bucketStream(bucket.workflow), subject, encodeJson(restoredRun(run, fencingTokens.get(run.runId))));

@@ -2,7 +2,7 @@
  * Decides whose runs and schedules a caller may see and control: its own, all of its owner's if it has the capability
  * `approve`, and everyone's if it is an admin or the operator. A run's steps can contain anything its starter can read.
  */
-import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { Scope } from "../../../shared/protocol/endpoint/views.ts";
@@ -11,21 +11,24 @@ import type { RunRow } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
 import { runNotFound } from "../store/run-table.ts";
 
-/** Returns a test of a starter's `owner.actor`. */
-export async function accessOf(host: HostContext, { principal, uid }: Caller): Promise<(starter: string) => boolean> {
+/** Returns a test of a starter's `owner.actor` and lifecycle UID. */
+export async function accessOf(
+  host: HostContext,
+  { principal, uid }: Caller,
+): Promise<(starter: string, uid: string) => boolean> {
   // Of the system owner's actors, the broker lets only the operator call this endpoint.
   if (principal.owner === host.me.principal.owner) return () => true;
   const { capabilities = [] } = (await host.store.acl.read(ledgerKey.acl(principal, uid), AclRow))?.value ?? {};
   if (capabilities.includes(Scope.Admin)) return () => true;
   if (capabilities.includes(CapabilityName.Approve))
     return (starter) => parseDotForm(starter)?.owner === principal.owner;
-  return (starter) => starter === dotForm(principal);
+  return (_, starterUid) => starterUid === uid;
 }
 
 /** Throws `not-found` also for a run that the caller may not see. */
 export async function requireRun(host: HostContext, caller: Caller, runId: string): Promise<RunRow> {
   const row = await host.table.read(runId);
   if (row === undefined) throw runNotFound(runId);
-  if (row.startedBy === dotForm(caller.principal) || (await accessOf(host, caller))(row.startedBy)) return row;
+  if (row.starterUid === caller.uid || (await accessOf(host, caller))(row.startedBy, row.starterUid)) return row;
   throw runNotFound(runId);
 }

@@ -91,6 +91,6 @@ async function readmit(host: HostContext, row: RunRow, by: string): Promise<Part
   await assertNotRevoked(host.store, row.runId);
   if (row.restored !== true) return {};
   const { caller, ceiling } = await readAdmission(host.store, row);
-  await admitRun(host, { runId: row.runId, starter: { owner: caller.owner, actor: caller.actor }, ceiling }, by);
+  await admitRun(host, { runId: row.runId, starter: { ...caller, uid: row.starterUid }, ceiling }, by);
   return { restored: undefined };
 }

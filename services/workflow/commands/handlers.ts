@@ -1,4 +1,5 @@
 /** The handlers of the `workflow` endpoint. */
+import pLimit from "p-limit";
 import { WORKFLOW_CLUSTER } from "../../../shared/protocol/run/contract.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
 import type { HostContext } from "../context.ts";
@@ -9,17 +10,21 @@ import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
 
+/** Bounds the memory of commands that read a whole journal. */
+const CONCURRENT_JOURNALS = 4;
+
 export function workflowHandlers(host: HostContext): HandlerTable {
+  const [reading, changing] = [pLimit(CONCURRENT_JOURNALS), pLimit(CONCURRENT_JOURNALS)];
   return handlersOf(WORKFLOW_CLUSTER, {
     "run-start": (args, { caller }) => startRun(host, { ...args, starter: { ...caller.principal, uid: caller.uid } }),
-    "run-fork": (args, { caller }) => forkRun(host, caller, args),
+    "run-fork": (args, { caller }) => changing(forkRun, host, caller, args),
     "run-list": (args, { caller }) => listRuns(host, caller, args),
     "run-show": (args, { caller }) => showRun(host, caller, args),
-    "run-steps": (args, { caller }) => listSteps(host, caller, args),
-    "run-answer": (args, { caller }) => answerRun(host, caller, args),
+    "run-steps": (args, { caller }) => reading(listSteps, host, caller, args),
+    "run-answer": (args, { caller }) => changing(answerRun, host, caller, args),
     "run-cancel": ({ runId, reason }, { caller }) => cancelRun(host, caller, runId, reason),
     "run-resume": ({ runId }, { caller }) => resumeRun(host, caller, runId),
-    "run-migrate": (args, { caller }) => migrateRun(host, caller, args),
+    "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, args),
     "run-prune": ({ olderThanMs }) => pruneRuns(host, olderThanMs),
     "schedule-set": (args, { caller }) => setSchedule(host, caller, args),
     "schedule-list": async (_, { caller }) => ({ schedules: await listSchedules(host, caller) }),

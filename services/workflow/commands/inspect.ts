@@ -23,7 +23,7 @@ export async function listRuns(host: HostContext, caller: Caller, args: shape.Li
   const [maySee] = await Promise.all([accessOf(host, caller), host.table.catchUp()]);
   const matches = host.table
     .all()
-    .filter((row) => maySee(row.startedBy) && row.createdAt > createdAfter && row.name.includes(name))
+    .filter((row) => maySee(row.startedBy, row.starterUid) && row.createdAt > createdAfter && row.name.includes(name))
     .filter((row) => schedule === undefined || row.schedule === schedule)
     .filter((row) => args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES)
     .filter((row) => states?.includes(summariseRun(row).state) ?? true);

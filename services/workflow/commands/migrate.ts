@@ -8,7 +8,6 @@
  */
 import { LanguageError, type MigrationPlan, foldJournal, planMigration } from "../../../shared/language/index.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { runRecordKey } from "../../../shared/protocol/run/records.ts";
@@ -29,7 +28,7 @@ export async function migrateRun(host: HostContext, caller: Caller, args: Migrat
   const { runId, dryRun = false } = args;
   const row = await requireRun(host, caller, runId);
   assertUnfinished(row);
-  if (row.startedBy !== dotForm(caller.principal)) {
+  if (row.starterUid !== caller.uid) {
     throw notExecuted(
       ErrorCode.PermissionDenied,
       "only the starter of a run may migrate it, because the new program gets the starter's permissions",

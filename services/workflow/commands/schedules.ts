@@ -54,6 +54,7 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
     timeZone,
     overlap,
     nextAt,
+    starterUid: caller.uid,
     program: { source, input },
   };
   const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
@@ -74,10 +75,11 @@ export async function deleteSchedule(host: HostContext, caller: Caller, name: st
 
 export async function listSchedules(host: HostContext, caller: Caller): Promise<Schedule[]> {
   const maySee = await accessOf(host, caller);
-  const rows = await host.store.workflow.list(workflowKey.schedulesOf("*"), Schedule);
+  const rows = await host.store.workflow.list(workflowKey.schedulesOf("*"), ScheduleRow.omit({ program: true }));
   // A row that changes during the listing appears twice.
   return [...new Map(rows.map(({ key, value }) => [key, value])).values()]
-    .filter(({ createdBy }) => maySee(createdBy))
+    .filter(({ createdBy, starterUid }) => maySee(createdBy, starterUid))
+    .map((row) => Schedule.parse(row))
     .toSorted((a, b) => a.schedule.localeCompare(b.schedule));
 }
 
@@ -86,7 +88,7 @@ type Change = (current: ScheduleRow | undefined) => object | undefined;
 async function replaceSchedule(host: HostContext, caller: Caller, name: string, change: Change) {
   const mayChange = await accessOf(host, caller);
   return updateSchedule(host, workflowKey.schedule(caller.principal.owner, name), (current) => {
-    if (current === undefined || mayChange(current.createdBy)) return change(current);
+    if (current === undefined || mayChange(current.createdBy, current.starterUid)) return change(current);
     throw notExecuted(ErrorCode.PermissionDenied, `the schedule ${name} belongs to another actor`, "use another name");
   });
 }
@@ -136,9 +138,10 @@ async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Sche
   const { schedule, name, program, overlap, lastRunId, nextAt } = row;
   const previous = overlap || lastRunId === undefined ? undefined : await host.table.read(lastRunId);
   if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
-  const starter = parseDotForm(row.createdBy);
-  if (starter === undefined) return { skipped: "the schedule has no valid creator" };
+  const creator = parseDotForm(row.createdBy);
+  if (creator === undefined) return { skipped: "the schedule has no valid creator" };
   try {
+    const starter = { ...creator, uid: row.starterUid };
     const { runId } = await startRun(host, { ...program, name, schedule, starter, key: String(nextAt) });
     return { lastRunId: runId, skipped: undefined };
   } catch (thrown) {

@@ -16,7 +16,7 @@ import {
   planFork,
   resolvePins,
 } from "../../../shared/language/index.ts";
-import type { RunAdmitArgs } from "../../../shared/protocol/api/identity-shapes.ts";
+import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
 import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm, encodeToken } from "../../../shared/protocol/base/principals.ts";
@@ -36,7 +36,7 @@ export const DEFAULT_NAME = "workflow";
 const RUN_ID_LENGTH = 16;
 
 export type NewRun = StartArgs & {
-  readonly starter: RunAdmitArgs["starter"];
+  readonly starter: LifecycleRef;
   readonly schedule?: string;
   readonly fork?: {
     readonly from: NonNullable<RunSpec["forkedFrom"]>;
@@ -67,7 +67,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     schedule,
     forkedFrom: fork?.from,
   };
-  const row: RunRow = { v: 1, ...fixed, fencingToken: 0, host: host.id };
+  const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {
     await createRun(host, row, request);
     return { ...summariseRun(row), created: true };

@@ -18,7 +18,7 @@ import { type LoadedRun, loadRun } from "./loaded-run.ts";
 import { endAsRevoked } from "./revocations.ts";
 
 /** `seen` is the row that made the run due. Nothing happens if another host has claimed the run since. */
-export async function driveRun(host: HostContext, seen: RunRow): Promise<void> {
+export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued: () => boolean): Promise<void> {
   const claimed = await host.table.update(seen.runId, (row) => {
     if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
     const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
@@ -28,7 +28,9 @@ export async function driveRun(host: HostContext, seen: RunRow): Promise<void> {
   });
   if (claimed === undefined) return;
   if (seen.host !== undefined && seen.host !== host.id) host.telemetry.tookOver(seen.runId);
-  const fields = await advance(host, claimed).catch((error: unknown) => afterFault(host, claimed, error));
+  const fields = await advance(host, claimed, othersAreQueued).catch((error: unknown) =>
+    afterFault(host, claimed, error),
+  );
   await host.table.update(claimed.runId, (row) => {
     if (row.fencingToken !== claimed.fencingToken) return undefined;
     // A run that ended meanwhile needs its cleanup now, whatever it was about to wait for.
@@ -38,12 +40,12 @@ export async function driveRun(host: HostContext, seen: RunRow): Promise<void> {
 }
 
 /** Returns the fields with which to release the run. */
-async function advance(host: HostContext, row: RunRow): Promise<Partial<RunRow>> {
+async function advance(host: HostContext, row: RunRow, othersAreQueued: () => boolean): Promise<Partial<RunRow>> {
   const run = await loadRun(host, row);
   try {
     if (row.end !== undefined) return await cleanUp(run, row.end);
     await finishMigration(run);
-    const stop = await executeRun(run);
+    const stop = await executeRun(run, othersAreQueued);
     if (stop.kind === "released") {
       await run.writeStatus("released");
       return { retry: undefined, migration: undefined, ...stop.fields };

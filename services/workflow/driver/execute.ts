@@ -17,6 +17,8 @@ import type { LoadedRun } from "./loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
 
 const CHECK_INTERVAL_MS = 25;
+/** After this long, even a short wait makes room for a queued run. */
+const TIME_SLICE_MS = 2000;
 const DRAIN_MS = 5000;
 /** A journal is held in memory while its run is loaded. */
 const MAX_JOURNAL_BYTES = 64 * 1024 * 1024;
@@ -34,12 +36,13 @@ export type Stop =
 
 const GIVE_WAY: Stop = { kind: "released", fields: {} };
 
-export async function executeRun(run: LoadedRun): Promise<Stop> {
+export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean): Promise<Stop> {
   const { host, row } = run;
   const [journal, { source, input }] = await Promise.all([run.journal(), readProgram(host.store, row)]);
   const dispatcher = createDispatcher({ ...run, entries: journal.stored.entries });
   const log = createRunLog(host, row.runId);
   const stopped = deferred<void>();
+  const sliceEndsAt = host.now() + TIME_SLICE_MS;
   let decision: Stop | undefined;
   let drainUntil: number | undefined;
 
@@ -61,9 +64,11 @@ export async function executeRun(run: LoadedRun): Promise<Stop> {
       return (journal.isIdle() && !dispatcher.isCalling()) || host.now() > drainUntil ? GIVE_WAY : undefined;
     }
     const idle = dispatcher.idleState(execution.waiting());
-    if (idle === undefined || !shouldUnload(idle.wake, idle.since, host.now(), host.settings.unloadMs))
-      return undefined;
-    return { kind: "released", fields: { wake: idle.wake, retry: idle.retry } };
+    if (idle === undefined) return undefined;
+    const { wake, since, retry } = idle;
+    if (shouldUnload(wake, since, host.now(), host.settings.unloadMs))
+      return { kind: "released", fields: { wake, retry } };
+    return host.now() > sliceEndsAt && othersAreQueued() ? GIVE_WAY : undefined;
   };
   const check = (): void => {
     decision ??= decide();

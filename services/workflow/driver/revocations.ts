@@ -1,21 +1,23 @@
 /** Finds runs whose starter has been revoked. Otherwise a waiting run would notice only when it next wakes. */
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { RunRow } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
-import { runErrorOf } from "../effects/failures.ts";
+import { isRejection, runErrorOf } from "../effects/failures.ts";
 import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./admission.ts";
 
-/** Checks each starter's oldest run, and the next only if that one was revoked. A newer run has a newer grant. */
+/** Checks one run of each starter, and its others only if that one was revoked. */
 export async function endRevokedRuns(host: HostContext): Promise<void> {
   const validStarters = new Set<string>();
   const unfinished = host.table.all().filter(({ end, restored }) => end === undefined && restored !== true);
-  for (const row of unfinished.toSorted((a, b) => a.createdAt - b.createdAt)) {
-    if (validStarters.has(row.startedBy)) continue;
+  for (const row of unfinished) {
+    if (validStarters.has(row.starterUid)) continue;
     try {
       await checkAdmission(host.store, await readAdmission(host.store, row));
-      validStarters.add(row.startedBy);
+      validStarters.add(row.starterUid);
     } catch (error) {
-      if (!(error instanceof RunRevoked)) throw error;
-      await endAsRevoked(host, row, error);
+      if (error instanceof RunRevoked) await endAsRevoked(host, row, error);
+      else if (isRejection(toCotalError(error))) host.telemetry.fault("check a run's admission", error, row.runId);
+      else throw error;
     }
   }
 }

@@ -52,7 +52,7 @@ export function startScheduler(host: HostContext): Scheduler {
 
   async function drive(row: RunRow): Promise<void> {
     try {
-      await driveRun(host, row);
+      await driveRun(host, row, () => queued.size > 0);
     } catch (error) {
       host.telemetry.fault("drive a run", error, row.runId);
       await pause(RETRY_MS, stopping);

@@ -48,6 +48,8 @@ export type RunEnd = z.infer<typeof RunEnd>;
 export const RunRow = z.looseObject({
   ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true }).shape,
   v: z.literal(1),
+  /** Tells the starter from a later actor of the same name. */
+  starterUid: z.string(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
   /** Increases each time a host claims the run. */
@@ -89,5 +91,5 @@ export const LogRow = z.object({ lines: z.array(RunLogLine) });
 /** Binds a caller's start key to one run and to the digest of what was requested. */
 export const StartRow = z.object({ runId: z.string(), fingerprint: z.string() });
 
-export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow });
+export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, starterUid: z.string() });
 export type ScheduleRow = z.infer<typeof ScheduleRow>;

@@ -79,6 +79,15 @@ test("a host that shuts down finishes the call in progress, and leaves the next 
   expect([space.callsWith("in progress").length, space.callsWith("next").length]).toEqual([1, 1]);
 });
 
+test("a run that stays loaded makes room for a queued one", async () => {
+  await openHost({ maxLoaded: 1, unloadMs: 3_600_000 });
+  const resident = await space.start('await sleep("30m", { name: "nap" });');
+  await space.untilPending(resident, "nap");
+  expect((await space.finish("cotal.output(1);")).output).toBe(1);
+  await space.runs.cancel(resident);
+  await space.untilState(resident, "cancelled");
+});
+
 test("F1.05 the journal rejects a stalled driver after a takeover", async () => {
   const [stalled, resumed, lateAppend] = [deferred<void>(), deferred<void>(), deferred<unknown>()];
   const stall = async (append: () => Promise<number>): Promise<number> => {

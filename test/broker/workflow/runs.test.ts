@@ -8,6 +8,7 @@ import { RUN_TOOL } from "../../../shared/mcp/run-tool.ts";
 import type { ToolContext } from "../../../shared/mcp/tool.ts";
 import { HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { Admission, RunSpec, RunStatus } from "../../../shared/protocol/run/records.ts";
+import { ScheduleRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { matching } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import type { TestHost } from "../../support/workflow-host.ts";
@@ -180,6 +181,21 @@ describe("effects", () => {
 });
 
 describe("permissions", () => {
+  test("a later actor of the same name inherits neither runs nor schedules", async () => {
+    const earlier = runsOf(await space.actor("reused", ["run"]));
+    await earlier.start({ source: "" });
+    await earlier.setSchedule({ schedule: "left", source: "", cron: "0 0 1 1 *" });
+    await space.plane.json("actor", "revoke", "reused");
+    const later = runsOf(await space.actor("reused", ["run"]));
+    expect([(await later.list()).total, await later.schedules()]).toEqual([0, []]);
+    const { workflow } = first.host.store;
+    const key = workflowKey.schedule(space.session.me.principal.owner, "left");
+    const { value, revision } = await workflow.require(key, ScheduleRow);
+    await workflow.write(key, { ...value, nextAt: 1 }, revision);
+    await until("the tick is refused", async () => (await space.runs.schedules())[0]?.skipped !== undefined);
+    expect((await space.runs.deleteSchedule("left")).lastRunId).toBeUndefined();
+  });
+
   test("F1.08 F1.09 a run keeps its ceiling, and its starter cannot approve or reach other runs", async () => {
     const narrow = runsOf(await space.actor("narrow", ["run"], ["--subscribe", "general", "--publish", "general"]));
     const steps = ['cotal.post("secret", "x", { name: "p" })', 'wait(message("secret"))', callStep("write", "denied")];
