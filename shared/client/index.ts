@@ -37,6 +37,7 @@ export type {
 } from "./auth/identity.ts";
 export { type ChatSession, type ChatSessionOptions, openChatSession } from "./auth/chat-session.ts";
 export { type DmReader, type DmReaderOptions, openDmReader } from "./inbox/dm-reader.ts";
+export { type DirectMessagePage, readDirectMessages } from "./inbox/dm-history.ts";
 export { managedAgent } from "./auth/managed-agent.ts";
 export type { ExchangeAt } from "./auth/exchange.ts";
 export type { AgentView, AskedView } from "../protocol/api/exchange-shapes.ts";

@@ -145,6 +145,7 @@ export function agentRows(scope: AgentScope): Row[] {
       EndpointName.Delivery,
     ),
     ...commandRows(scope, [ReadCommand.Recipients], "whether a message has recipients", EndpointName.Delivery),
+    ...commandRows(scope, [ReadCommand.OwnDms], "history of own direct messages", EndpointName.Delivery),
     ...goalReadRows(scope),
     ...handleCallerRows(scope),
     ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),

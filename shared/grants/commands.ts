@@ -85,6 +85,7 @@ export const ReadCommand = {
   Frontier: "frontier",
   History: "history",
   DmHistory: "dm-history",
+  OwnDms: "own-dms",
   Artifacts: "artifacts",
   Endpoints: "endpoints",
   Records: "records",

@@ -400,6 +400,8 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     pub(store, jsApi.streamInfo(names.chat), "§7 read the frontier and history bounds"),
     pub(store, jsApi.directGet(names.chat), "§9 mediated history, paged"),
     pub(store, jsApi.messageGet(names.dm), "§9 mediated history of direct messages"),
+    pub(store, jsApi.consumerInfo(names.dm, "*"), "first sequence of an actor's direct messages"),
+    pub(store, jsApi.streamInfo(names.dm), "last sequence of direct messages"),
     pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
     ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
       pub(store, subject, "§13.4 read a caller's goals"),

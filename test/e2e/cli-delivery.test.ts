@@ -40,6 +40,7 @@ describe("cotal up", () => {
           "groups-show",
           "history",
           "members",
+          "own-dms",
           "pending",
           "principal-liveness",
           "proof",

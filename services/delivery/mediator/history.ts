@@ -1,5 +1,5 @@
 /**
- * History reads (§7, §8): a channel that the caller may read, or all direct messages for an admin.
+ * History reads (§7, §8): a channel that the caller may read, its own direct messages, or all of them for an admin.
  *
  * Invariants
  * 1. The caller's read list is checked before every page.
@@ -8,8 +8,10 @@
  * 4. The work per call is bounded by the size of the reply, not of the stream.
  */
 import type { z } from "zod";
+import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
 import { streamState } from "../../../shared/broker/streams/ensure.ts";
 import { type StoredEntry, directPage, leaderNext } from "../../../shared/broker/storage/reads.ts";
+import { dmDurable } from "../../../shared/protocol/base/names.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/protocol/api/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
@@ -112,6 +114,43 @@ export async function dmHistory(mediator: Mediator, args: z.infer<typeof DmHisto
   const packed = pack(mediator, entries);
   const nextSeq = packed.stoppedAt ?? from;
   return { ...packed.answer, ...(nextSeq === undefined ? {} : { nextSeq }) };
+}
+
+/**
+ * Pages through the direct messages from and to the caller. It starts where the caller's inbox does, so an actor never
+ * sees those of an earlier actor with its name.
+ */
+export async function ownDms(mediator: Mediator, caller: Caller, args: z.infer<typeof DmHistoryArgs>): Promise<Reply> {
+  const { store, names, subjects } = mediator;
+  const { principal, uid } = caller;
+  await mediator.acl(caller);
+  const [inbox, { lastSeq }] = await Promise.all([
+    durableState(store, names.dm, dmDurable(principal, uid)),
+    streamState(store, names.dm),
+  ]);
+  if (inbox === undefined) return { messages: [] };
+  // Both directions stop at `lastSeq`, or a new message in one could move the cursor past an unread one in the other.
+  const next = async (filter: string, from: number): Promise<{ filter: string; entry: StoredEntry }[]> => {
+    const entry = from > lastSeq ? undefined : await leaderNext(store, names.dm, filter, from);
+    return entry === undefined || entry.seq > lastSeq ? [] : [{ filter, entry }];
+  };
+  const start = Math.max(1, inbox.startSeq, args.fromSeq ?? 1);
+  const heads = [
+    ...(await next(subjects.instTo(principal), start)),
+    ...(await next(subjects.instGrant(principal), start)),
+  ];
+  const entries: StoredEntry[] = [];
+  for (;;) {
+    const head = heads.sort((a, b) => a.entry.seq - b.entry.seq).shift();
+    // A message to oneself matches both filters.
+    const isRepeat = head?.entry.seq === entries.at(-1)?.seq;
+    if (head === undefined || (!isRepeat && isEnough(entries, args.limit ?? DEFAULT_LIMIT))) {
+      const { answer, stoppedAt: nextSeq = head?.entry.seq } = pack(mediator, entries);
+      return nextSeq === undefined ? answer : { ...answer, nextSeq };
+    }
+    if (!isRepeat) entries.push(head.entry);
+    heads.push(...(await next(head.filter, head.entry.seq + 1)));
+  }
 }
 
 /** Packs entries in order until the reply is full. `stoppedAt` is the sequence of the first that did not fit. */

@@ -19,7 +19,7 @@ import { channels, frontier } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";
 import { createDirectory } from "./directory.ts";
 import { goal, goals } from "./goals.ts";
-import { dmHistory, history } from "./history.ts";
+import { dmHistory, history, ownDms } from "./history.ts";
 import { type AclReader, openAcl } from "./read-list.ts";
 import { recipients } from "./recipients.ts";
 import { records } from "./records.ts";
@@ -48,6 +48,7 @@ export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop
     [Name.Frontier]: (args, { caller }) => frontier(mediator, caller, args),
     [Name.History]: (args, { caller }) => history(mediator, caller, args),
     [Name.DmHistory]: (args) => dmHistory(mediator, args),
+    [Name.OwnDms]: (args, { caller }) => ownDms(mediator, caller, args),
     [Name.Artifacts]: (args) => artifacts(mediator, args),
     [Name.Endpoints]: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
     [Name.Goal]: (args, { caller }) => goal(mediator, caller, args),

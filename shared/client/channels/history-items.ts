@@ -12,7 +12,7 @@ type HistorySource = { readonly reads: Reads; readonly events: Events; readonly 
 export async function historyItems(
   { reads, events, space }: HistorySource,
   input: string,
-  { limit, sinceMs, fromSeq }: HistoryOptions = {},
+  { limit, sinceMs, fromSeq, upToSeq }: HistoryOptions = {},
 ): Promise<InboxItem[]> {
   const channel = concreteChannel(input, { existing: true });
   const seen = new Set<string>();
@@ -24,12 +24,13 @@ export async function historyItems(
     items.push(makeItem(delivery, { historical: true, seq }));
   };
   if (limit !== undefined && sinceMs === undefined && fromSeq === undefined) {
-    for (const stored of await readLastMessages(reads, events, space, channel, limit)) add(stored);
+    for (const stored of await readLastMessages(reads, events, space, channel, limit, upToSeq)) add(stored);
     return items;
   }
   const range = {
     ...(sinceMs === undefined ? {} : { sinceMs }),
     ...(fromSeq === undefined ? {} : { fromSeq }),
+    ...(upToSeq === undefined ? {} : { upToSeq }),
     ...(limit === undefined ? {} : { limit }),
   };
   for await (const stored of readHistory(reads, events, space, channel, range)) add(stored);

@@ -63,9 +63,10 @@ export async function readLastMessages(
   space: string,
   channel: string,
   count: number,
+  endSeq?: number,
 ): Promise<StoredDelivery[]> {
   let found: StoredDelivery[] = [];
-  let upToSeq: number | undefined;
+  let upToSeq = endSeq;
   while (found.length < count) {
     const last = Math.min(PAGE, count - found.length);
     const page = await reads.history({ channel, last, ...(upToSeq === undefined ? {} : { upToSeq }) });

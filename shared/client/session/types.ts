@@ -88,6 +88,8 @@ export type HistoryOptions = {
   readonly sinceMs?: number;
   /** Start at this stream sequence. */
   readonly fromSeq?: number;
+  /** End at this stream sequence. With `limit`, this pages backwards. */
+  readonly upToSeq?: number;
 };
 
 /** A session's identity. */

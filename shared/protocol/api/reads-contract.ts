@@ -20,6 +20,7 @@ export const READS_CLUSTER = defineCluster({
     { name: "frontier", ...read, input: shape.FrontierArgs, output: shape.FrontierAnswer },
     { name: "history", ...read, input: shape.HistoryArgs, output: shape.HistoryAnswer },
     { name: "dm-history", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
+    { name: "own-dms", ...read, input: shape.DmHistoryArgs, output: shape.HistoryAnswer },
     { name: "artifacts", ...read, input: shape.ArtifactsArgs, output: shape.ArtifactsAnswer },
     { name: "endpoints", ...read, input: shape.EndpointsArgs, output: shape.EndpointsAnswer },
     { name: "records", ...read, input: shape.RecordsArgs, output: shape.RecordsAnswer },

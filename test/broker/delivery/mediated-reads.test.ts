@@ -164,6 +164,21 @@ describe("history", () => {
     expect(await failure(ask(args))).toMatchObject({ code: "bad-request", outcome: "not-executed" });
   });
 
+  test("an actor reads its own direct messages once each, and none from before it existed", async () => {
+    const other = writer.view.principal;
+    const self = { ...other, actor: "newcomer" };
+    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 0 }));
+    const as = await space.mint({ actor: self.actor });
+    const own = await space.connect(as);
+    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 1 }));
+    await own.request(subjects.inst(self, self), JSON.stringify({ index: 2 }));
+    await nc.request(subjects.inst(reader.view.principal, other), JSON.stringify({ index: 3 }));
+    await own.request(subjects.inst(other, self), JSON.stringify({ index: 4 }));
+    const first = (await space.call("own-dms", { fromSeq: 1, limit: 2 }, { as })) as History;
+    const second = (await space.call("own-dms", { fromSeq: first.nextSeq }, { as })) as History;
+    expect([indexes(first), indexes(second), second.nextSeq]).toEqual([[1, 2], [4], undefined]);
+  });
+
   test("W9.08: only an admin can read the space's direct messages", async () => {
     const inbox = subjects.inst(reader.view.principal, writer.view.principal);
     await nc.request(inbox, JSON.stringify({ index: 77 }));

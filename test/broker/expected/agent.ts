@@ -56,6 +56,7 @@ export function agent(who: Who): Expected[] {
           "durable-list",
           "proof",
           "recipients",
+          "own-dms",
           "goal",
           "goals",
         ),

@@ -55,7 +55,7 @@ export function deliveryReader(who: Who): Expected[] {
       account: "front",
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
-        ...[...MEMBER_READS, "dm-history", "recipients", "goal", "goals"].flatMap((command) =>
+        ...[...MEMBER_READS, "dm-history", "own-dms", "recipients", "goal", "goals"].flatMap((command) =>
           servedBy(who, "delivery", command),
         ),
         ...pub(`cotal.${s}.ep.reply.delivery.${who.uid}.${who.epoch}.*.*.*.*`),
@@ -82,6 +82,7 @@ export function deliveryReader(who: Who): Expected[] {
         ...sub(`_INBOX_${who.connId}.>`),
         ...pub(`$JS.API.STREAM.INFO.CHAT_${s}`, `$JS.API.DIRECT.GET.CHAT_${s}`),
         ...pub(`$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
+        ...pub(`$JS.API.STREAM.INFO.DM_${s}`, `$JS.API.CONSUMER.INFO.DM_${s}.*`),
         ...["acl", "channels", "records"].flatMap((bucket) => pub(`$JS.API.STREAM.MSG.GET.KV_cotal_${bucket}_${s}`)),
         ...pub(
           `$JS.API.STREAM.MSG.GET.EPE_${s}`,

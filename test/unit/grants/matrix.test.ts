@@ -512,6 +512,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "anycast-takes",
           "proof",
           "recipients",
+          "own-dms",
           "goal",
           "goals",
         ].map((command) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`),
