@@ -45,6 +45,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/team.ts")).registerTeam,
     },
     {
+      name: "console",
+      summary: "Open the web console",
+      load: async () => (await import("./commands/console.ts")).registerConsole,
+    },
+    {
       name: "spawn",
       summary: "Start an agent from a persona",
       load: async () => (await import("./commands/spawn.ts")).registerSpawn,

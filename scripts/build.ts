@@ -7,7 +7,7 @@ import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { BUNDLED_BROKER, brokerFromNpm } from "../launcher/broker-binary.ts";
-import { ROOT, bundleCli, bundleLibrary, bundleServices } from "./build/bundles.ts";
+import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
 import { licenseNotices } from "./build/notices.ts";
 
 const { values } = parseArgs({ options: { "js-only": { type: "boolean" }, out: { type: "string" } } });
@@ -19,6 +19,7 @@ cpSync(join(ROOT, "examples", "workflows"), join(dir, "examples", "workflows"), 
 
 if (values["js-only"] !== true) {
   await bundleLibrary(dir);
+  bundledFiles.push(...(await bundleConsole(dir)));
   emitDeclarations();
   const broker = brokerFromNpm();
   if (broker !== undefined) {

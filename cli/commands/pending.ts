@@ -70,7 +70,11 @@ async function pending({ options, out, target: getTarget }: Invocation<Options>,
   printReport(out, { asOf, fanout, members: [member], queues: [], rolesLeft: NO_OMITTED_ROLES }, true, member.owner);
 }
 
-async function readAsOperator(target: Target, credentials: Credentials, who: string | undefined): Promise<Report> {
+export async function readAsOperator(
+  target: Target,
+  credentials: Credentials,
+  who: string | undefined,
+): Promise<Report> {
   const address = who === undefined ? undefined : parseDotForm(who);
   return withRail(target, credentials, async (rail) => {
     const members: MemberPending[] = [];
@@ -168,7 +172,7 @@ function rowOf(who: string, tier: TierPending, asOf: number): string[] {
   return [who, TIER_NAMES[tier.tier], String(waiting), `${handed}${redeliveries}`, ...times];
 }
 
-const isWaiting = (tier: TierPending): boolean => tier.state === "missing" || tier.waiting + tier.handed > 0;
+export const isWaiting = (tier: TierPending): boolean => tier.state === "missing" || tier.waiting + tier.handed > 0;
 
 /** When the member's oldest pending message was stored, or `Infinity` if there is none. */
 function oldestPendingAt({ tiers }: MemberPending): number {

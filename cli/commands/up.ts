@@ -152,6 +152,7 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     `address  ${server}`,
     `auth     ${auth}`,
     `state    ${state}`,
+    `console  ${commandLine(auth === "user" ? "console" : "console --as alice")}`,
     detached ? `stop     ${commandLine("down")}` : `stop     Ctrl-C here`,
     "",
   );

@@ -7,7 +7,7 @@ import type { Rail } from "../connection/operator.ts";
 
 const MAX_LISTED = 10;
 
-export async function workflowFindings(rail: Rail): Promise<readonly Finding[]> {
+export async function workflowFindings(rail: Pick<Rail, "call">): Promise<readonly Finding[]> {
   const page = await runsOf(rail)
     .list({ stuck: true, limit: MAX_LISTED })
     .catch((error: unknown) => {

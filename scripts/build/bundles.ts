@@ -71,6 +71,24 @@ export async function bundleLibrary(dir: string): Promise<void> {
   });
 }
 
+/** Bundles the console's server and builds its web application. Returns the bundled files. */
+export async function bundleConsole(dir: string): Promise<string[]> {
+  const vite = await import("vite");
+  const web = await vite.build({
+    root: join(ROOT, "console", "web"),
+    configLoader: "native",
+    build: { outDir: join(dir, "console", "assets") },
+  });
+  const server = await build({
+    ...COMMON,
+    input: { "console/server/main": "./console/server/main.ts" },
+    // Only a checkout imports Vite.
+    external: ["undici", "vite"],
+    output: { dir, codeSplitting: false },
+  });
+  return [web as RolldownOutput, server].flatMap(inputFiles);
+}
+
 function inputFiles({ output }: RolldownOutput): string[] {
   return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
 }

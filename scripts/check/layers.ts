@@ -69,6 +69,7 @@ const MODULES: readonly Module[] = [
   { path: "shared/service", layer: 5 },
   { path: "launcher", layer: 7 },
   { path: "cli", layer: 8 },
+  { path: "console", layer: 9 },
 ];
 
 /** Each folder of `services/` is a separate module in this layer. */

@@ -5,6 +5,7 @@ import { KeyFile, LedgerFile } from "../../shared/trust/daemon-folder.ts";
 import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/trust/daemons.ts";
 import { loginPath } from "../../cli/auth/login-file.ts";
 import { DEFAULT_PORT, planePaths } from "../../launcher/state-folder.ts";
+import { consoleConfig } from "../../console/server/config.ts";
 import { authConfig } from "../../services/auth/config.ts";
 import { deliveryConfig } from "../../services/delivery/config.ts";
 import { provisionerConfig } from "../../services/provisioner/config.ts";
@@ -101,6 +102,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "That client's secret, if its provider requires one.",
   ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
+  ["COTAL_CONSOLE_ADDRESS", "unset", "A running console that `cotal console` signs in to. Overridden by `--url`."],
   ["NO_COLOR", "unset", "Any value disables coloured output."],
   [
     "NODE_EXTRA_CA_CERTS",
@@ -130,6 +132,8 @@ export function generateConfiguration(): Generated[] {
     "the address and access secret to `COTAL_AUTH_FACE_FILE`. `COTAL_AUTH_PUBLIC` adds a public exchange over TLS.",
     "Each exchange serves `/jwks`, and `/livez` and `/readyz` for its own space.\n",
     ...DAEMON_NAMES.flatMap((name) => [`## The daemon ${code(name)}\n`, settingsTable(DAEMON_DOCS[name].config)]),
+    "## The console server\n",
+    settingsTable(consoleConfig),
     "## The state directory\n",
     "Folders have mode 0700, and files that hold secrets have mode 0600. Each program reads only its own files.\n",
     table(["path", "contents", "read by"], stateRows()),

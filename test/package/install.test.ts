@@ -62,6 +62,10 @@ describe.each([
     expect(await cotal("history", "general")).toMatch(/first.*second.*third/s);
   });
 
+  test("the console serves its application and signs the user in", async () => {
+    expect(await project.run("node", "console.mjs")).toBe("text/javascript; charset=utf-8\ncli");
+  });
+
   test("a JavaScript program sends and receives", async () => {
     expect(await project.run("node", "messaging.mjs", server)).toBe("dm from alice: hello");
   });

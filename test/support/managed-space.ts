@@ -25,6 +25,7 @@ export const personaText = (...fields: string[]): string => `---\n${fields.join(
 export async function startManagedSpace(
   env: Readonly<Record<string, string>> = {},
   prepare?: (state: string, port: number) => Promise<void>,
+  otherDaemons: readonly string[] = [],
 ) {
   const cleanup = new AsyncDisposableStack();
   const root = mkdtempSync(join(tmpdir(), "cotal-agents-"));
@@ -36,7 +37,15 @@ export async function startManagedSpace(
   writePersona("helper", "agent: scripted");
   const plane = planeOn(state, await freePort());
   const up = async (): Promise<void> => {
-    const args = ["--state", state, "--port", String(plane.port), "--personas", personas, withDaemons("manager")];
+    const args = [
+      "--state",
+      state,
+      "--port",
+      String(plane.port),
+      "--personas",
+      personas,
+      withDaemons("manager", ...otherDaemons),
+    ];
     const { code, err } = await cli(["up", "--detach", ...args], {
       env: { COTAL_MANAGER_WORKSPACE: workspace, ...env },
     });
@@ -94,7 +103,7 @@ export async function startManagedSpace(
 }
 
 /** Signs in another user with the test space's development issuer key. */
-function credentialsOf(state: string, subject: string, actor: string): SessionCredentials {
+export function credentialsOf(state: string, subject: string, actor: string): SessionCredentials {
   const own = signedIn({ actor, state });
   const { jwk } = loadOrCreateDevIssuer(trustPaths(state).auth("main"));
   const idToken = async (): Promise<string> =>

@@ -27,7 +27,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   team: "check down up",
 };
 const OTHERS =
-  "attach despawn logs ps spawn " +
+  "attach console despawn logs ps spawn " +
   "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
   "pending restore scatter send status submit tail trace up who whoami";

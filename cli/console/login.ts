@@ -1,0 +1,86 @@
+/** Signs the CLI's user in to a console server, and answers that server's requests. */
+import { readFileSync } from "node:fs";
+import { z } from "zod";
+import type { Credentials } from "../../shared/client/auth/identity.ts";
+import { fetchBounded } from "../../shared/http/fetch.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../shared/protocol/base/json.ts";
+import { exchangeOnce } from "../auth/sign-in.ts";
+import type { Target } from "../connection/target.ts";
+import { CliPath, Failure, Keyed, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";
+
+export type ConsoleLogin = {
+  readonly newLink: () => Promise<string>;
+  /** Keeps the user signed in until `signal` aborts. Throws if the server ends the login. */
+  readonly serve: (signal: AbortSignal) => Promise<void>;
+};
+
+const REQUEST_MS = 30_000;
+const MAX_RESPONSE_BYTES = 65_536;
+
+export async function logIn(
+  url: string,
+  target: Target,
+  credentials: Credentials,
+  report: (() => Promise<OperatorReport>) | undefined,
+): Promise<ConsoleLogin> {
+  const request: LoginRequest = { credentials: await portable(target, credentials), isOperator: report !== undefined };
+  const { key } = Keyed.parse(await post(url, CliPath.Login, request));
+  const produce = async (topic: Topic): Promise<unknown> => {
+    if (topic === "report") return report?.();
+    return credentials.kind === "user" ? exchangeOnce(target, credentials.actor) : undefined;
+  };
+  const answer = async (topic: Topic): Promise<void> => {
+    const result = await produce(topic).then(
+      (value) => ({ value }),
+      (thrown: unknown) => {
+        const { code, message, next } = toCotalError(thrown);
+        return { error: { code, message, next } };
+      },
+    );
+    // The server repeats a request that gets no answer.
+    await post(url, CliPath.Answer, { key, topic, ...result }).catch(() => undefined);
+  };
+  return {
+    newLink: async () =>
+      z.object({ link: z.url({ protocol: /^https?$/ }) }).parse(await post(url, CliPath.Link, { key })).link,
+    serve: async (signal) => {
+      try {
+        for (;;)
+          for (const topic of Topic.array().parse(await post(url, CliPath.Poll, { key }, signal))) void answer(topic);
+      } catch (thrown) {
+        if (!signal.aborted) throw thrown;
+      }
+      // The login also ends by itself once the polls stop.
+      await post(url, CliPath.Logout, { key }).catch(() => undefined);
+    },
+  };
+}
+
+async function portable(target: Target, credentials: Credentials): Promise<LoginRequest["credentials"]> {
+  if (credentials.kind === "user") return { kind: "bearer", bearer: await exchangeOnce(target, credentials.actor) };
+  return "file" in credentials ? { kind: "static", text: readFileSync(credentials.file, "utf8") } : credentials;
+}
+
+async function post(
+  url: string,
+  path: string,
+  body: object,
+  signal = AbortSignal.timeout(REQUEST_MS),
+): Promise<unknown> {
+  const init = { method: "POST", headers: { "content-type": "application/json" }, redirect: "error", signal } as const;
+  const unreachable = notExecuted(
+    ErrorCode.Unavailable,
+    `cannot reach a console at ${url}`,
+    "check that it is running",
+  );
+  const response = await fetchBounded(
+    new URL(path, url),
+    { ...init, body: JSON.stringify(body) },
+    MAX_RESPONSE_BYTES,
+  ).catch(() => Promise.reject(unreachable));
+  const json = parseJson(await response.text());
+  if (response.ok) return json;
+  const failure = Failure.safeParse(json).data;
+  throw failure === undefined ? unreachable : new CotalError(failure.code, failure.message, failure);
+}

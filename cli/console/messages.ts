@@ -1,0 +1,46 @@
+/**
+ * What `cotal console` and the console server exchange. The server has no credential of its own: the command signs a
+ * user in with a short-lived bearer token, and then polls for the server's requests to renew it.
+ */
+import { z } from "zod";
+import { PendingAnswer } from "../../shared/protocol/api/delivery-status-shapes.ts";
+import { ExchangeAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
+import { ErrorCode } from "../../shared/protocol/base/errors.ts";
+
+export const CliPath = {
+  Login: "/cli/login",
+  Link: "/cli/link",
+  Poll: "/cli/poll",
+  Answer: "/cli/answer",
+  Logout: "/cli/logout",
+} as const;
+
+export const Bearer = ExchangeAnswer.extend({ lifeMs: z.number() });
+
+export const LoginRequest = z.object({
+  credentials: z.discriminatedUnion("kind", [
+    z.object({ kind: z.literal("bearer"), bearer: Bearer }),
+    z.object({ kind: z.literal("static"), text: z.string() }),
+    z.object({ kind: z.literal("open"), actor: z.string(), uid: z.string().exactOptional() }),
+  ]),
+  /** Whether the command can supply an `OperatorReport`. */
+  isOperator: z.boolean(),
+});
+export type LoginRequest = z.infer<typeof LoginRequest>;
+
+export const Topic = z.enum(["bearer", "report"]);
+export type Topic = z.infer<typeof Topic>;
+
+export const Failure = z.object({ code: z.enum(ErrorCode), message: z.string(), next: z.string().exactOptional() });
+export type Failure = z.infer<typeof Failure>;
+
+/** Every request after the login carries the secret key that the login returned. */
+export const Keyed = z.object({ key: z.string() });
+export const Answer = Keyed.extend({ topic: Topic, value: z.unknown().optional(), error: Failure.optional() });
+export type Answer = z.infer<typeof Answer>;
+
+/** The results of `cotal doctor` and `cotal pending`. */
+export const OperatorReport = PendingAnswer.pick({ members: true, queues: true }).extend({
+  findings: z.array(z.object({ check: z.string(), level: z.string(), message: z.string(), next: z.string() })),
+});
+export type OperatorReport = z.infer<typeof OperatorReport>;

@@ -1,0 +1,106 @@
+/**
+ * Channels and direct messages. The page reads stored messages by sequence, so an outage can cause neither a gap nor a
+ * duplicate, and reading takes nothing from the user's inbox.
+ */
+import { z } from "zod";
+import {
+  type InboxItem,
+  type Session,
+  peerLabel,
+  readDirectMessages,
+  resolveRecipient,
+} from "../../../shared/client/index.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
+import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { AUTOMATIC_PART } from "../../../shared/protocol/chat/parts.ts";
+import { procedure } from "./procedure.ts";
+
+export type Message = {
+  readonly seq: number;
+  readonly id: string;
+  /** The verified `owner.actor`, and a label that cannot pass for another sender's. */
+  readonly from: string;
+  readonly sender: string;
+  readonly at: number;
+  readonly text: string;
+  readonly otherParts: readonly unknown[];
+  readonly replyTo: string | undefined;
+};
+
+const seq = z.int().min(0);
+const kind = z.enum(["chat", "dm"]);
+
+export const CONVERSATIONS = {
+  channels: procedure(z.object({}), async ({ session }) => {
+    const listed = (await session.channels()).channels.map(({ channel, config }) => ({
+      channel,
+      description: config.description,
+    }));
+    // A channel needs no registration, and most spaces start with this one.
+    const isMissing = !listed.some(({ channel }) => channel === "general") && (await mayRead(session, "general"));
+    return isMissing ? [{ channel: "general", description: undefined }, ...listed] : listed;
+  }),
+  resolve: procedure(z.object({ kind, name: z.string() }), async ({ session }, args) =>
+    args.kind === "dm" ? dotForm(await resolveRecipient(session, args.name)) : concreteChannel(args.name),
+  ),
+  history: procedure(
+    z.object({
+      channel: z.string(),
+      limit: z.int().min(1).max(500),
+      fromSeq: seq.exactOptional(),
+      upToSeq: seq.exactOptional(),
+    }),
+    async ({ session }, { channel, ...range }) =>
+      (await session.history(channel, range)).map((item) => messageOf(session, item)),
+  ),
+  directMessages: procedure(z.object({ fromSeq: seq }), async ({ session }, { fromSeq }) => {
+    const page = await readDirectMessages(session, fromSeq);
+    const messages = page.messages.map((item) => ({
+      ...messageOf(session, item),
+      peer: item.from.id === session.me.id ? item.to : item.from.id,
+    }));
+    return { ...page, messages };
+  }),
+  send: procedure(
+    z.object({ kind, to: z.string(), text: z.string().min(1), replyTo: z.string().exactOptional() }),
+    ({ session }, { kind, to, text, ...options }) =>
+      kind === "dm" ? session.dm(to, text, options) : session.send(to, text, options),
+  ),
+  delivery: procedure(z.object({ kind, id: z.string(), seq }), async ({ session }, message) => {
+    const [found] = (await session.proof.trace(message)).found;
+    if (found === undefined || found.kind === "ask") return { recipients: [], isPartial: false };
+    const { list = [], whole = false } =
+      found.kind === "dm" ? { list: found.recipients, whole: true } : found.recipients.shown ? found.recipients : {};
+    const recipients = list.map(({ lifecycle, name, state }) => ({
+      label: peerLabel({ id: lifecycle.slice(0, lifecycle.lastIndexOf(".")), name }, session.me.principal.owner),
+      state,
+    }));
+    return { recipients, isPartial: !whole };
+  }),
+};
+
+async function mayRead(session: Session, channel: string): Promise<boolean> {
+  try {
+    await session.history(channel, { fromSeq: 1, limit: 1 });
+    return true;
+  } catch (thrown) {
+    if (isCode(thrown, ErrorCode.PermissionDenied)) return false;
+    throw thrown;
+  }
+}
+
+function messageOf({ me }: Session, item: InboxItem): Message {
+  const { owner } = me.principal;
+  return {
+    seq: item.receivedSeq ?? 0,
+    id: item.id,
+    from: item.from.id,
+    sender: peerLabel(item.from, owner),
+    at: item.ts,
+    text: item.text,
+    otherParts: item.parts.filter((part) => part.kind !== "text" && part.kind !== AUTOMATIC_PART),
+    replyTo: item.replyTo,
+  };
+}

@@ -1,0 +1,60 @@
+/** The state of the connection and the space. */
+import { z } from "zod";
+import type { OperatorReport } from "../../../cli/console/messages.ts";
+import { managerFindings } from "../../../cli/doctor/manager-findings.ts";
+import { workflowFindings } from "../../../cli/doctor/workflows.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
+import { ErrorCode, type Session } from "../../../shared/client/index.ts";
+import { isLive } from "../../../shared/client/rpc/registry.ts";
+import { protocolFindings } from "../../../shared/protocol/endpoint/protocol-findings.ts";
+import { procedure } from "./procedure.ts";
+
+const PROBE_MS = 3000;
+const MAX_ENDPOINTS = 50;
+
+export const HEALTH = {
+  me: procedure(z.object({}), async ({ session: { me }, isConnected }) => ({
+    ...me.principal,
+    id: me.id,
+    space: me.space,
+    isConnected: isConnected(),
+  })),
+  daemons: procedure(z.object({}), async ({ session }) => {
+    const registered = await session.endpoints.endpoints();
+    // Built-in names have no dot, and come first.
+    const names = [...new Set(registered.map(({ endpoint }) => endpoint))].toSorted(
+      (a, b) => Number(a.includes(".")) - Number(b.includes(".")) || a.localeCompare(b),
+    );
+    return Promise.all(
+      names.slice(0, MAX_ENDPOINTS).map(async (name) => {
+        const instances = registered.filter((entry) => entry.endpoint === name && isLive(entry)).length;
+        return { name, instances, state: instances === 0 ? "stopped" : await probe(session, name) };
+      }),
+    );
+  }),
+  doctor: procedure(z.object({}), async ({ session, operatorReport }) => ({
+    isOperator: operatorReport !== undefined,
+    report: await (operatorReport?.() ?? ownReport(session)),
+  })),
+};
+
+/** A daemon that crashed stays registered, so only an answer shows that it is up. */
+function probe({ endpoints }: Session, name: string): Promise<string> {
+  return endpoints.describe(name, PROBE_MS).then(
+    () => "up",
+    (thrown: unknown) => (isCode(thrown, ErrorCode.PermissionDenied) ? "registered" : "down"),
+  );
+}
+
+/** The part of the operator's report that a user's own permissions allow. */
+async function ownReport(session: Session): Promise<OperatorReport> {
+  const [registered, runs, agents] = await Promise.all([
+    session.endpoints.endpoints(),
+    workflowFindings(session),
+    // This needs the capability `spawn`. A manager that is down appears under `daemons`.
+    managerFindings(session).catch(() => []),
+  ]);
+  const members = session.me.mode === "open" ? [] : [(await session.proof.pending()).member];
+  const queues = members.flatMap(({ tiers }) => tiers.filter(({ tier }) => tier === "role"));
+  return { findings: [...protocolFindings(registered), ...runs, ...agents], members, queues };
+}

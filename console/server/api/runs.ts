@@ -1,0 +1,32 @@
+/** Workflow runs and approvals. */
+import { z } from "zod";
+import { approvalsOf } from "../../../shared/client/index.ts";
+import { runsOf } from "../../../shared/client/runs/index.ts";
+import { readAllSteps } from "../../../shared/client/runs/runs.ts";
+import { CheckpointResponse } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { ForkArgs, ListArgs, RunArgs, ShowArgs, StartArgs, StepsArgs } from "../../../shared/protocol/run/shapes.ts";
+import { procedure } from "./procedure.ts";
+
+export const RUNS = {
+  runs: procedure(ListArgs, ({ session }, filter) => runsOf(session).list(filter)),
+  run: procedure(ShowArgs, ({ session }, { runId, ...options }) => runsOf(session).get(runId, options)),
+  steps: procedure(StepsArgs, ({ session }, { runId, ...options }) => runsOf(session).steps(runId, options)),
+  /** Steps that changed after a position. Inputs and results can be large, so the page reads them with `steps`. */
+  timeline: procedure(
+    RunArgs.extend({ changedAfter: z.int().min(0) }),
+    async ({ session }, { runId, changedAfter }) => {
+      const { steps, position } = await readAllSteps(runsOf(session), runId, { changedAfter });
+      return { steps: steps.map((step) => ({ ...step, result: undefined })), position };
+    },
+  ),
+  startRun: procedure(StartArgs, ({ session }, args) => runsOf(session).start(args)),
+  cancelRun: procedure(RunArgs, ({ session }, { runId }) => runsOf(session).cancel(runId)),
+  resumeRun: procedure(RunArgs, ({ session }, { runId }) => runsOf(session).resume(runId)),
+  forkRun: procedure(ForkArgs, ({ session }, { runId, ...args }) => runsOf(session).fork(runId, args)),
+  approvals: procedure(z.object({}), ({ session }) => approvalsOf(session).list()),
+  answer: procedure(
+    CheckpointResponse.extend({ endpoint: z.string(), token: z.string() }),
+    ({ session }, { endpoint, token, deny, ...answer }) =>
+      approvalsOf(session)[deny === true ? "deny" : "approve"]({ endpoint, token }, answer),
+  ),
+};

@@ -1,0 +1,105 @@
+/** The routes through which `cotal console` signs its user in. The login lasts while that command keeps polling. */
+import type { FastifyInstance } from "fastify";
+import {
+  Answer,
+  Bearer,
+  CliPath,
+  Keyed,
+  LoginRequest,
+  OperatorReport,
+  type Topic,
+} from "../../cli/console/messages.ts";
+import { deferred } from "../../shared/async/deferred.ts";
+import { waitAtMost } from "../../shared/async/wait.ts";
+import type { SessionCredentials } from "../../shared/client/index.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { type Login, type Logins, newSecret, signedOutError } from "./logins.ts";
+
+const POLL_MS = 10_000;
+const ANSWER_MS = 30_000;
+const SILENCE_MS = 60_000;
+
+/** Requests to one command. Concurrent requests on a topic share an answer. */
+class Requests {
+  readonly #unsent = new Set<Topic>();
+  readonly #pending = new Map<Topic, ReturnType<typeof deferred<Answer>>>();
+  #wake = deferred<void>();
+
+  async ask(topic: Topic): Promise<unknown> {
+    let pending = this.#pending.get(topic);
+    if (pending === undefined) {
+      this.#pending.set(topic, (pending = deferred()));
+      this.#unsent.add(topic);
+      this.wake();
+    }
+    const answer = await waitAtMost(pending.promise, ANSWER_MS);
+    if (this.#pending.get(topic) === pending) this.#pending.delete(topic);
+    if (answer === undefined)
+      throw notExecuted(ErrorCode.Unavailable, "cotal console did not answer", "check that it is running");
+    if (answer.error !== undefined) throw new CotalError(answer.error.code, answer.error.message, answer.error);
+    return answer.value;
+  }
+
+  async poll(): Promise<Topic[]> {
+    this.#wake = deferred();
+    if (this.#unsent.size === 0) await waitAtMost(this.#wake.promise, POLL_MS);
+    const topics = [...this.#unsent];
+    this.#unsent.clear();
+    return topics;
+  }
+
+  answer(answer: Answer): void {
+    this.#pending.get(answer.topic)?.resolve(answer);
+  }
+
+  wake(): void {
+    this.#wake.resolve();
+  }
+}
+
+type Client = { readonly login: Login; readonly requests: Requests; readonly expiry: NodeJS.Timeout };
+
+export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string, origin: () => string): void {
+  const clients = new Map<string, Client>();
+  const clientOf = (body: unknown): Client => {
+    const client = clients.get(Keyed.parse(body).key);
+    if (client === undefined) throw signedOutError();
+    client.expiry.refresh();
+    return client;
+  };
+  app.post(CliPath.Login, async ({ body }) => {
+    const { credentials, isOperator } = LoginRequest.parse(body);
+    const [key, requests] = [newSecret(), new Requests()];
+    const renew = (): Promise<unknown> =>
+      clients.has(key) ? requests.ask("bearer") : Promise.reject(signedOutError());
+    const operatorReport = async (): Promise<OperatorReport> => OperatorReport.parse(await requests.ask("report"));
+    const login = await logins.open(renewable(credentials, space, renew), isOperator ? { operatorReport } : {});
+    const expiry = setTimeout(() => void login.session.close(), SILENCE_MS);
+    clients.set(key, { login, requests, expiry });
+    void login.session.closed.then(() => {
+      clearTimeout(expiry);
+      clients.delete(key);
+      requests.wake();
+    });
+    return { key };
+  });
+  app.post(CliPath.Link, async ({ body }) => ({ link: `${origin()}/${logins.newLink(clientOf(body).login)}` }));
+  app.post(CliPath.Poll, ({ body }) => clientOf(body).requests.poll());
+  app.post(CliPath.Answer, async ({ body }) => clientOf(body).requests.answer(Answer.parse(body)));
+  app.post(CliPath.Logout, ({ body }) => clientOf(body).login.session.close());
+}
+
+function renewable(
+  given: LoginRequest["credentials"],
+  space: string,
+  renew: () => Promise<unknown>,
+): SessionCredentials {
+  if (given.kind !== "bearer") return given;
+  const unused = [given.bearer];
+  return {
+    kind: "bearer",
+    space,
+    actor: given.bearer.actor,
+    fetch: async () => unused.pop() ?? Bearer.parse(await renew()),
+  };
+}

@@ -1,0 +1,54 @@
+/** Settings of the console server. */
+import { type SettingValues, defineConfig, setting } from "../../shared/daemon/config.ts";
+import { brokerAddresses, line, list, listenPort, urlOf } from "../../shared/daemon/settings.ts";
+
+const SETTINGS = {
+  servers: setting({
+    env: "COTAL_SERVERS",
+    schema: brokerAddresses,
+    doc: "Broker addresses.",
+    example: "nats://broker:4222",
+  }),
+  space: setting({
+    env: "COTAL_CONSOLE_SPACE",
+    schema: line,
+    default: "main",
+    doc: "The space to show.",
+    example: "main",
+  }),
+  listen: setting({
+    env: "COTAL_CONSOLE_LISTEN",
+    schema: line,
+    default: "127.0.0.1",
+    doc: "The address to listen on.",
+    example: "0.0.0.0",
+  }),
+  port: setting({
+    env: "COTAL_CONSOLE_PORT",
+    schema: listenPort,
+    default: 7680,
+    doc: "The port to listen on.",
+    example: "7680",
+  }),
+  url: setting({
+    env: "COTAL_CONSOLE_URL",
+    schema: urlOf("http", "https").optional(),
+    doc: "The origin that browsers use, if not 127.0.0.1 and the port. It must be https or loopback.",
+    example: "https://console.example.com",
+  }),
+  hosts: setting({
+    env: "COTAL_CONSOLE_HOSTS",
+    schema: list.optional(),
+    doc: "Other `Host` headers to accept from `cotal console`.",
+    example: "console:7680",
+  }),
+  exchange: setting({
+    env: "COTAL_CONSOLE_EXCHANGE",
+    schema: urlOf("http", "https").optional(),
+    doc: "The space's public token exchange. It enables sign-in at the identity provider.",
+    example: "https://auth.example.com",
+  }),
+};
+
+export const consoleConfig = defineConfig("COTAL_CONSOLE_", SETTINGS);
+export type ConsoleSettings = SettingValues<typeof SETTINGS>;

@@ -1,0 +1,124 @@
+/**
+ * Signed-in users. A login is one SDK session, which one-time links make available to browsers.
+ *
+ * Invariants
+ * 1. A login exists only after the broker has accepted its credentials, and ends when its session closes.
+ * 2. Logins share no data, so the broker and the daemons decide everything that a user may see and do.
+ * 3. A browser needs both a cookie and a key in its local storage. A cookie alone would not do, because browsers send
+ *    it to every port of a host, including a server that an agent has started.
+ */
+import { randomBytes } from "node:crypto";
+import { LRUCache } from "lru-cache";
+import type { OperatorReport } from "../../cli/console/messages.ts";
+import type { Attachment } from "../../shared/client/agents/index.ts";
+import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/client/index.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import type { ConsoleSettings } from "./config.ts";
+
+export type Login = {
+  readonly session: Session;
+  readonly isConnected: () => boolean;
+  /** Open terminals, by the id that the page chose. */
+  readonly terminals: Map<string, Attachment>;
+  readonly operatorReport?: () => Promise<OperatorReport>;
+  readonly onSignOut?: () => void;
+};
+
+export type BrowserKeys = { readonly cookie: string; readonly key: string };
+
+const MAX_LOGINS = 256;
+const MAX_CONNECTING = 16;
+const MAX_BROWSERS_PER_LOGIN = 32;
+const CONNECT_MS = 20_000;
+const LINK_MS = 300_000;
+
+export const newSecret = (): string => randomBytes(24).toString("base64url");
+
+export const signedOutError = (): CotalError =>
+  notExecuted(ErrorCode.Unauthenticated, "you are not signed in, or your access has ended", "run cotal console again");
+
+type Access = { readonly links: LRUCache<string, true>; readonly browsers: LRUCache<string, true> };
+const browserId = ({ cookie, key }: BrowserKeys): string => `${cookie} ${key}`;
+
+export class Logins {
+  readonly #settings: ConsoleSettings;
+  readonly #open = new Map<Login, Access>();
+  #connecting = 0;
+
+  constructor(settings: ConsoleSettings) {
+    this.#settings = settings;
+  }
+
+  async open(credentials: SessionCredentials, hooks: Pick<Login, "operatorReport" | "onSignOut">): Promise<Login> {
+    if (this.#open.size >= MAX_LOGINS || this.#connecting >= MAX_CONNECTING) {
+      throw notExecuted(ErrorCode.ResourceExhausted, "the console has too many sign-ins", "try again later");
+    }
+    this.#connecting += 1;
+    const connection = await openSession(this.#settings, credentials).finally(() => (this.#connecting -= 1));
+    const login: Login = { ...connection, ...hooks, terminals: new Map() };
+    const max = MAX_BROWSERS_PER_LOGIN;
+    this.#open.set(login, { links: new LRUCache({ max, ttl: LINK_MS }), browsers: new LRUCache({ max }) });
+    void login.session.closed.then(() => this.#open.delete(login));
+    return login;
+  }
+
+  /** Returns a URL fragment, which browsers send neither to proxies nor in `Referer`. */
+  newLink(login: Login): string {
+    const token = newSecret();
+    this.#open.get(login)?.links.set(token, true);
+    return `#link=${token}`;
+  }
+
+  redeem(token: string): BrowserKeys {
+    const access = [...this.#open.values()].find(({ links }) => links.has(token));
+    if (access === undefined)
+      throw notExecuted(
+        ErrorCode.Expired,
+        "this link has been used or has expired",
+        "press Enter in cotal console for another",
+      );
+    access.links.delete(token);
+    const keys = { cookie: newSecret(), key: newSecret() };
+    access.browsers.set(browserId(keys), true);
+    return keys;
+  }
+
+  require(keys: BrowserKeys): Login {
+    for (const [login, { browsers }] of this.#open) if (browsers.get(browserId(keys))) return login;
+    throw signedOutError();
+  }
+
+  signOut(keys: BrowserKeys): void {
+    const login = this.require(keys);
+    this.#open.get(login)?.browsers.delete(browserId(keys));
+    for (const terminal of login.terminals.values()) void terminal.close();
+    login.onSignOut?.();
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#open.keys()].map(({ session }) => session.close()));
+  }
+}
+
+async function openSession(
+  { servers, space }: ConsoleSettings,
+  credentials: SessionCredentials,
+): Promise<Pick<Login, "session" | "isConnected">> {
+  let isConnected = true;
+  const giveUp = new AbortController();
+  const timer = setTimeout(() => giveUp.abort(), CONNECT_MS);
+  const session = await connect({
+    servers,
+    space,
+    credentials,
+    presence: false,
+    reconnect: { kind: "endless", capMs: 2000 },
+    signal: giveUp.signal,
+    onEvent: (event) => {
+      if (event.type === "up") isConnected = true;
+      else if (event.type === "down" && event.expired !== true) isConnected = false;
+    },
+    ...(servers.some((server) => server.startsWith("tls:")) && { tls: {} }),
+  }).finally(() => clearTimeout(timer));
+  return { session, isConnected: () => isConnected };
+}

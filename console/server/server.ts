@@ -1,0 +1,134 @@
+/**
+ * The console's HTTP server.
+ *
+ * Invariants
+ * 1. A request with an unknown `Host` is refused, which defeats DNS rebinding.
+ * 2. All data is behind POST requests with a JSON body. A browser's must come from the console's own origin.
+ * 3. Pages may load nothing from other hosts, and may not turn strings into scripts or HTML.
+ */
+import type { AddressInfo } from "node:net";
+import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from "fastify";
+import { z } from "zod";
+import { safeAddress } from "../../cli/oidc/address.ts";
+import { CotalError, ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { callProcedure } from "./api/index.ts";
+import { openTerminal } from "./api/terminal.ts";
+import type { Assets } from "./assets.ts";
+import { addCliSignIn } from "./cli-sign-in.ts";
+import type { ConsoleSettings } from "./config.ts";
+import { readCookie, setCookie } from "./cookies.ts";
+import { type BrowserKeys, Logins } from "./logins.ts";
+import { addProviderSignIn } from "./provider-sign-in.ts";
+
+export type ConsoleServer = { readonly url: string; readonly close: () => Promise<void> };
+
+const POLICY =
+  "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'";
+/** xterm.js needs inline styles, so it runs in a frame with its own policy. */
+const TERMINAL_POLICY = `${POLICY}; style-src 'self' 'unsafe-inline'; frame-ancestors 'self'`;
+const HEADERS = {
+  "content-security-policy": `${POLICY}; style-src 'self'; frame-src 'self'; frame-ancestors 'none'`,
+  "cross-origin-opener-policy": "same-origin",
+  "cross-origin-resource-policy": "same-origin",
+  "referrer-policy": "same-origin",
+  "x-content-type-options": "nosniff",
+  "cache-control": "no-store",
+};
+
+const STATUS: Readonly<Partial<Record<string, number>>> = {
+  [ErrorCode.Unauthenticated]: 401,
+  [ErrorCode.PermissionDenied]: 403,
+  [ErrorCode.NotFound]: 404,
+  [ErrorCode.ResourceExhausted]: 429,
+  [ErrorCode.Internal]: 500,
+  [ErrorCode.Unavailable]: 503,
+  [ErrorCode.DeadlineExceeded]: 504,
+};
+
+export async function startConsole(settings: ConsoleSettings, assets: Assets): Promise<ConsoleServer> {
+  const { space, exchange, url, hosts = [] } = settings;
+  if (url !== undefined && safeAddress(url) === undefined)
+    throw badRequest("COTAL_CONSOLE_URL must use https, or http on loopback");
+  const app = fastify({ bodyLimit: 1024 * 1024, requestTimeout: 30_000, forceCloseConnections: true });
+  app.server.maxConnections = 2048;
+  app.removeContentTypeParser("text/plain");
+  app.setErrorHandler((thrown, _request, reply) => sendError(reply, thrown));
+  let ownOrigin = "";
+  const origin = (): string => ownOrigin;
+  app.addHook("onRequest", async (request, reply) => {
+    reply.headers(HEADERS);
+    assertOwnOrigin(request, ownOrigin, hosts);
+  });
+  const logins = new Logins(settings);
+  app.addHook("onClose", () => logins.close());
+  addCliSignIn(app, logins, space, origin);
+  if (exchange !== undefined) addProviderSignIn(app, logins, { space, exchange, origin });
+  app.post("/api/signInOptions", async () => ({ provider: exchange !== undefined }));
+  addApi(app, logins, origin);
+  addPages(app, assets);
+  await app.listen({ host: settings.listen, port: settings.port });
+  ownOrigin = new URL(url ?? `http://127.0.0.1:${(app.server.address() as AddressInfo).port}`).origin;
+  return { url: ownOrigin, close: () => app.close() };
+}
+
+function assertOwnOrigin(
+  { headers, method, routeOptions }: FastifyRequest,
+  origin: string,
+  cliHosts: readonly string[],
+): void {
+  const isCli = routeOptions.url?.startsWith("/cli/") === true;
+  const isKnownHost = headers.host === new URL(origin).host || (isCli && cliHosts.includes(headers.host ?? ""));
+  if (isKnownHost && (method !== "POST" || headers.origin === (isCli ? undefined : origin))) return;
+  throw notExecuted(ErrorCode.PermissionDenied, "the request has an unknown host or origin", `open ${origin}`);
+}
+
+function addApi(app: FastifyInstance, logins: Logins, origin: () => string): void {
+  const keysOf = (request: FastifyRequest): BrowserKeys => ({
+    cookie: readCookie(request, origin(), "session"),
+    key: String(request.headers["x-console-key"]),
+  });
+  app.post("/api/redeem", async ({ body }, reply) => {
+    const { cookie, key } = logins.redeem(z.object({ token: z.string() }).parse(body).token);
+    setCookie(reply, origin(), "session", cookie);
+    return { key };
+  });
+  app.post("/api/signOut", async (request) => logins.signOut(keysOf(request)));
+  app.post("/api/terminal", async (request, reply) => {
+    const closed = new AbortController();
+    reply.raw.once("close", () => closed.abort());
+    const lines = await openTerminal(logins.require(keysOf(request)), request.body, closed.signal);
+    return reply.type("application/x-ndjson").header("x-accel-buffering", "no").send(lines);
+  });
+  app.post<{ Params: { name: string } }>("/api/:name", async (request) => ({
+    result: await callProcedure(logins.require(keysOf(request)), request.params.name, request.body),
+  }));
+}
+
+/** Any path that is not a file is a view of the application. */
+function addPages(app: FastifyInstance, assets: Assets): void {
+  app.get<{ Params: { "*": string } }>("/*", async ({ params, headers }, reply) => {
+    const name = assets.has(params["*"]) ? params["*"] : "index.html";
+    const asset = assets.get(name);
+    if (asset === undefined) return reply.callNotFound();
+    if (name === "terminal.html") reply.header("content-security-policy", TERMINAL_POLICY);
+    // These names contain a hash of the content.
+    if (!name.endsWith(".html")) reply.header("cache-control", "max-age=31536000, immutable");
+    reply.type(asset.type).header("vary", "accept-encoding");
+    if (headers["accept-encoding"]?.includes("gzip") !== true) return asset.body;
+    return reply.header("content-encoding", "gzip").send(asset.gzipped);
+  });
+}
+
+function sendError(reply: FastifyReply, thrown: unknown): FastifyReply {
+  const { code, message, next, outcome } = classify(thrown);
+  return reply.code(STATUS[code] ?? 400).send({ code, message, next, outcome });
+}
+
+function classify(thrown: unknown): CotalError {
+  if (thrown instanceof CotalError) return thrown;
+  if (thrown instanceof z.ZodError)
+    return badRequest(`invalid ${thrown.issues[0]?.path.join(".") || "request"}: ${thrown.issues[0]?.message}`);
+  return thrown instanceof Error && "statusCode" in thrown
+    ? badRequest("the request must be JSON of at most 1 MiB")
+    : toCotalError(thrown);
+}

@@ -1,0 +1,73 @@
+/** The page inside a terminal agent's frame. It connects xterm.js to the agent, and reconnects after any failure. */
+import { FitAddon } from "@xterm/addon-fit";
+import { Terminal } from "@xterm/xterm";
+import "@xterm/xterm/css/xterm.css";
+import type { AttachEvent } from "../../../shared/client/agents/index.ts";
+import { call, post } from "../data/api.ts";
+
+const RETRY_MS = 2000;
+
+const status = document.getElementById("status") as HTMLElement;
+const terminal = new Terminal({
+  fontSize: 13,
+  fontFamily: "ui-monospace, Menlo, Consolas, monospace",
+  theme: { background: "#101218" },
+});
+const fit = new FitAddon();
+let id = crypto.randomUUID();
+let unsent = "";
+let sending = Promise.resolve();
+
+const show = (text: string): void => void (status.textContent = text);
+
+/** One request runs at a time, so that keys arrive in order. */
+function type(data: string): void {
+  unsent += data;
+  sending = sending.then(async () => {
+    const batch = unsent;
+    unsent = "";
+    if (batch !== "")
+      await call("type", { id, data: batch }).catch(({ message }: Error) => show(`Input was lost: ${message}`));
+  });
+}
+
+function resize(): void {
+  fit.fit();
+  // The next connection sends the size again.
+  call("resize", { id, cols: terminal.cols, rows: terminal.rows }).catch(() => undefined);
+}
+
+async function apply(event: AttachEvent): Promise<void> {
+  if (event.type === "output") await new Promise<void>((resolve) => terminal.write(event.data, resolve));
+  else if (event.type === "rejected") show(event.message);
+  else if (event.type === "reconnecting" || event.type === "end") show(`Disconnected (${event.reason}). Reconnecting…`);
+  else if (event.type === "screen") {
+    terminal.reset();
+    terminal.resize(event.cols, event.rows);
+    show("Connected. Shift+Tab leaves the terminal.");
+  }
+}
+
+async function follow(): Promise<void> {
+  id = crypto.randomUUID();
+  const { body } = await post("terminal", { id, agent: new URLSearchParams(location.search).get("agent") });
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let partial: string | undefined;
+  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+    const isFirst = partial === undefined;
+    const lines = ((partial ?? "") + chunk.value).split("\n");
+    partial = lines.pop();
+    for (const line of lines) await apply(JSON.parse(line) as AttachEvent);
+    if (isFirst) resize();
+  }
+}
+
+terminal.loadAddon(fit);
+terminal.open(document.getElementById("screen") as HTMLElement);
+terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
+terminal.onData(type);
+addEventListener("resize", resize);
+for (;;) {
+  await follow().catch(({ message }: Error) => show(`Disconnected: ${message}`));
+  await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+}

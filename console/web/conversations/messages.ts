@@ -1,0 +1,60 @@
+/** Loads messages by stream sequence. Each request continues from the last message that the page has. */
+import type { Message } from "../../server/api/conversations.ts";
+import { type Result, call } from "../data/api.ts";
+import { type Live, useLive } from "../data/live.ts";
+import { pathOf } from "../data/router.ts";
+
+export type Target = { readonly kind: "chat" | "dm"; readonly to: string };
+export type Page = { readonly messages: readonly Message[]; readonly hasOlder: boolean };
+
+export const PAGE_SIZE = 100;
+/** The live page drops its oldest messages beyond this number. */
+const MAX_LIVE = 300;
+const MAX_DIRECT = 20_000;
+
+export const conversationPath = ({ kind, to }: Target): string =>
+  pathOf("conversations", kind === "dm" ? "dm" : "channel", to);
+
+/** The start of a message, to quote above a reply. */
+export const excerpt = ({ text }: Message): string =>
+  text
+    .trim()
+    .slice(0, 200)
+    .replace(/\n.*|\*\*|`/gs, "");
+
+/** The page that ends before the sequence `before`, or the live page if that is `Infinity`. */
+export function useChannel(channel: string, before: number): Live<Page> {
+  const isLive = before === Infinity;
+  const load = async (previous?: Page): Promise<Page> => {
+    if (previous !== undefined && isLive) {
+      const added = await call("history", {
+        channel,
+        fromSeq: (previous.messages.at(-1)?.seq ?? 0) + 1,
+        limit: MAX_LIVE,
+      });
+      if (added.length === 0) return previous;
+      const all = [...previous.messages, ...added];
+      // After a larger burst, it is quicker to start again from the end.
+      if (added.length < MAX_LIVE)
+        return { messages: all.slice(-MAX_LIVE), hasOlder: previous.hasOlder || all.length > MAX_LIVE };
+    }
+    return lastPage(await call("history", { channel, limit: PAGE_SIZE + 1, ...(!isLive && { upToSeq: before - 1 }) }));
+  };
+  return useLive(`${channel} ${before}`, load, isLive ? 500 : 10_000);
+}
+
+export const lastPage = (messages: readonly Message[]): Page => ({
+  messages: messages.slice(-PAGE_SIZE),
+  hasOlder: messages.length > PAGE_SIZE,
+});
+
+export type DirectMessages = Result<"directMessages">;
+
+export function useDirectMessages(): Live<DirectMessages> {
+  const load = async (previous?: DirectMessages): Promise<DirectMessages> => {
+    const page = await call("directMessages", { fromSeq: previous?.nextSeq ?? 1 });
+    if (page.nextSeq === previous?.nextSeq && !previous.hasMore) return previous;
+    return { ...page, messages: [...(previous?.messages ?? []), ...page.messages].slice(-MAX_DIRECT) };
+  };
+  return useLive("", load, ({ hasMore }) => (hasMore ? 0 : 1000));
+}

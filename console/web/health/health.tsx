@@ -1,0 +1,127 @@
+/** Daemons, doctor findings, backlogs and role queues. */
+import type { VNode } from "preact";
+import type { TierPending } from "../../../shared/protocol/api/delivery-status-shapes.ts";
+import type { Me, Result } from "../data/api.ts";
+import { useQuery } from "../data/live.ts";
+import { Badge, Header, Loaded, Table } from "../ui/elements.tsx";
+import { capitalise, clock, shortId } from "../ui/format.ts";
+
+const KINDS = { dm: "Direct messages", durable: "Channel messages", role: "Requests" };
+
+export function Health({ me }: { me: Me }): VNode {
+  const daemons = useQuery("daemons", {}, 5000);
+  const doctor = useQuery("doctor", {}, 15_000);
+  return (
+    <>
+      <Header
+        title="Health"
+        detail={
+          doctor.data?.isOperator === false && "Limited to your own permissions. The operator sees the whole space."
+        }
+      />
+      <div class="page" role="group" aria-label="Health" tabIndex={0}>
+        <h2>Daemons</h2>
+        <Loaded live={daemons}>
+          {(list) => (
+            <div class="tiles">
+              <Tile name="broker" state={me.isConnected ? "up" : "down"} detail="NATS" />
+              {list.map(({ name, state, instances }) => (
+                <Tile
+                  key={name}
+                  name={name}
+                  state={daemons.error ? "unknown" : state}
+                  detail={`${instances} registered`}
+                />
+              ))}
+            </div>
+          )}
+        </Loaded>
+        <Loaded live={doctor}>{({ report }) => <Report report={report} me={me} />}</Loaded>
+      </div>
+    </>
+  );
+}
+
+function Tile({ name, state, detail }: { name: string; state: string; detail: string }): VNode {
+  return (
+    <div class="card">
+      <strong>{name}</strong>
+      <div class="row">
+        <small class="grow">{detail}</small>
+        <Badge state={state} />
+      </div>
+    </div>
+  );
+}
+
+function Report({
+  report: { findings, members, queues = [] },
+  me,
+}: Pick<Result<"doctor">, "report"> & { me: Me }): VNode {
+  const backlogs = members.flatMap(({ owner, actor, tiers }) =>
+    tiers.filter(({ tier }) => tier !== "role").map((queue) => ({ name: shortId(`${owner}.${actor}`, me), queue })),
+  );
+  return (
+    <>
+      <h2>Doctor</h2>
+      {findings.length === 0 && <p class="notice good">No problems found.</p>}
+      {findings.map(({ level, check, message, next }) => (
+        <div class="card finding">
+          <div class="row">
+            <Badge state={level} />
+            <strong>{capitalise(check)}</strong>
+          </div>
+          <p>{message}</p>
+          <p class="muted">Next: {next}</p>
+        </div>
+      ))}
+      <Queues title="Backlogs" rows={backlogs} empty="No messages are waiting to be handled." />
+      <Queues
+        title="Role queues"
+        rows={queues.map((queue) => ({ name: queue.role ?? "", queue }))}
+        empty="No requests are queued. Send one with cotal ask."
+      />
+    </>
+  );
+}
+
+function Queues({
+  title,
+  rows,
+  empty,
+}: {
+  title: string;
+  rows: { name: string; queue: TierPending }[];
+  empty: string;
+}): VNode {
+  const waiting = rows.filter(({ queue }) => queue.state === "missing" || queue.waiting + queue.handed > 0);
+  return (
+    <>
+      <h2>{title}</h2>
+      {waiting.length === 0 ? (
+        <p class="card muted">{empty}</p>
+      ) : (
+        <Table label={title} columns={["For", "Kind", "Waiting", "In progress", "Oldest"]}>
+          {waiting.map(({ name, queue }) => (
+            <tr>
+              <td>{name}</td>
+              <td class="wide">{KINDS[queue.tier]}</td>
+              {queue.state === "missing" ? (
+                <>
+                  <td>{queue.stored}</td>
+                  <td colSpan={2}>Nobody can receive these</td>
+                </>
+              ) : (
+                <>
+                  <td>{queue.waiting}</td>
+                  <td>{queue.handed}</td>
+                  <td>{queue.oldestAt === undefined ? "–" : clock(queue.oldestAt)}</td>
+                </>
+              )}
+            </tr>
+          ))}
+        </Table>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,58 @@
+/** Starts the web application: signs in with the link, and shows either the views or how to sign in. */
+import { type VNode, render } from "preact";
+import { type Failure, isSignedIn, post, redeemLink } from "./data/api.ts";
+import { useLive, useQuery } from "./data/live.ts";
+import { startRouter } from "./data/router.ts";
+import logo from "./logo.svg";
+import { Shell } from "./shell.tsx";
+import { Loaded, Problem } from "./ui/elements.tsx";
+
+function App({ linkError }: { linkError: Failure | undefined }): VNode {
+  return isSignedIn.use() ? <SignedIn /> : <SignIn error={linkError} />;
+}
+
+function SignedIn(): VNode {
+  return <Loaded live={useQuery("me", {}, 1000)}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
+}
+
+function SignIn({ error }: { error: Failure | undefined }): VNode {
+  const options = useLive(
+    "",
+    async () => (await (await post("signInOptions")).json()) as { provider: boolean },
+    Infinity,
+  );
+  document.title = "Sign in · Cotal";
+  return (
+    <main class="sign-in card stack">
+      <img src={logo} alt="" width={40} height={40} />
+      <h1>Sign in to Cotal</h1>
+      <Problem error={error} />
+      {localStorage.getItem("key") !== null && <p>Your session has ended, or your access was removed.</p>}
+      {options.data?.provider === true ? (
+        <a
+          class="button primary"
+          href="/sign-in"
+          target="_self"
+          onClick={() => sessionStorage.setItem("returnTo", location.href)}
+        >
+          Sign in with your identity provider
+        </a>
+      ) : (
+        <>
+          <p class="muted">Run this command and open the one-time link that it prints:</p>
+          <pre>cotal console</pre>
+          <p class="muted">With Docker Compose:</p>
+          <pre>docker compose run --rm --no-deps cli console</pre>
+        </>
+      )}
+    </main>
+  );
+}
+
+document.documentElement.dataset["theme"] = localStorage.getItem("theme") ?? "";
+const linkError = await redeemLink().then(
+  () => undefined,
+  (error: Failure) => error,
+);
+startRouter();
+render(<App linkError={linkError} />, document.body);

@@ -1,0 +1,120 @@
+/** The navigation, the stale-data banner, and the view that the URL selects. */
+import type { VNode } from "preact";
+import { useEffect, useErrorBoundary } from "preact/hooks";
+import { AgentView } from "./agents/agent.tsx";
+import { AgentList } from "./agents/list.tsx";
+import { Approvals } from "./approvals/approvals.tsx";
+import { Conversations } from "./conversations/conversations.tsx";
+import { type Me, type Result, signOut } from "./data/api.ts";
+import { type Live, staleQueries, useQuery } from "./data/live.ts";
+import { currentUrl } from "./data/router.ts";
+import { Health } from "./health/health.tsx";
+import logo from "./logo.svg";
+import { RunList } from "./runs/list.tsx";
+import { RunView } from "./runs/run.tsx";
+import { Empty } from "./ui/elements.tsx";
+import { capitalise } from "./ui/format.ts";
+import { Icon } from "./ui/icon.tsx";
+
+const SECTIONS = ["conversations", "agents", "approvals", "runs", "health"] as const;
+
+export function Shell({ me }: { me: Me }): VNode {
+  const { pathname } = currentUrl.use();
+  const [section = "conversations", ...rest] = pathname.split("/").filter(Boolean).map(decodeURIComponent);
+  const approvals = useQuery("approvals", {});
+  const count = approvals.data?.length ?? 0;
+  useEffect(() => {
+    document.title = `${count > 0 ? `(${count}) ` : ""}${capitalise(section)} · Cotal`;
+  }, [count, section]);
+  return (
+    <div class="shell">
+      <a class="skip button" href="#content">
+        Skip to content
+      </a>
+      <header class="sidebar">
+        <div class="brand">
+          <img src={logo} alt="" width={26} height={26} />
+          <strong>Cotal</strong>
+          <span class="muted clip">{me.space}</span>
+        </div>
+        <nav aria-label="Sections">
+          {SECTIONS.map((name) => (
+            <a key={name} href={`/${name}`} aria-current={name === section && "page"}>
+              <Icon name={name} />
+              {capitalise(name)}
+              {name === "approvals" && count > 0 && <span class="count">{count}</span>}
+            </a>
+          ))}
+        </nav>
+        <div class="account">
+          <span class="grow clip muted" title={me.id}>
+            Acting as <strong>{me.actor}</strong>
+          </span>
+          <button class="quiet" title="Switch theme" aria-label="Switch theme" onClick={switchTheme}>
+            <Icon name="theme" />
+          </button>
+          <button class="quiet" title="Sign out" aria-label="Sign out" onClick={() => void signOut()}>
+            <Icon name="exit" />
+          </button>
+        </div>
+      </header>
+      <main id="content" tabIndex={-1}>
+        <StaleBanner me={me} />
+        <View key={section} section={section} rest={rest} me={me} approvals={approvals} />
+      </main>
+    </div>
+  );
+}
+
+type ViewProps = { section: string; rest: string[]; me: Me; approvals: Live<Result<"approvals">> };
+
+function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
+  const hasFailed = useErrorBoundary()[0] !== undefined;
+  if (hasFailed)
+    return (
+      <Empty icon="health" title="This view could not be shown">
+        Reload the page to try again.
+      </Empty>
+    );
+  const waiting = approvals.data ?? [];
+  switch (section) {
+    case "conversations":
+      return (
+        <Conversations
+          me={me}
+          target={name === undefined ? undefined : { kind: id === "dm" ? "dm" : "chat", to: name }}
+        />
+      );
+    case "agents":
+      return id === undefined ? <AgentList me={me} /> : <AgentView key={id} name={id} me={me} />;
+    case "approvals":
+      return <Approvals live={approvals} />;
+    case "runs":
+      return id === undefined ? <RunList me={me} /> : <RunView key={id} runId={id} me={me} approvals={waiting} />;
+    case "health":
+      return <Health me={me} />;
+    default:
+      return (
+        <Empty icon="runs" title="Page not found">
+          Choose a section from the menu.
+        </Empty>
+      );
+  }
+}
+
+function StaleBanner({ me }: { me: Me }): VNode | null {
+  const [oldest] = [...staleQueries.use().values()].toSorted((a, b) => a.since - b.since);
+  if (oldest === undefined && me.isConnected) return null;
+  return (
+    <div class="stale warn" role="alert">
+      <strong>This page is out of date:</strong> {oldest?.reason ?? "the broker is unreachable"}.{" "}
+      {oldest && `Last updated at ${new Date(oldest.since).toLocaleTimeString()}.`} Retrying…
+    </div>
+  );
+}
+
+function switchTheme(): void {
+  const root = document.documentElement;
+  root.dataset["theme"] = getComputedStyle(root).colorScheme === "dark" ? "light" : "dark";
+  localStorage.setItem("theme", root.dataset["theme"]);
+}

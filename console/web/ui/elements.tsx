@@ -1,0 +1,168 @@
+/** Small components that all views use. */
+import type { ComponentChildren, VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type { Failure } from "../data/api.ts";
+import type { Live } from "../data/live.ts";
+import { capitalise } from "./format.ts";
+import { Icon, type IconName } from "./icon.tsx";
+
+export type Parent = { children?: ComponentChildren };
+
+const TONES = {
+  good: ["idle", "ok", "completed", "up"],
+  busy: ["starting", "working", "running"],
+  warn: ["waiting", "pending", "paused", "restarting", "warning"],
+  bad: ["failed", "escalated", "refused", "down", "error"],
+};
+
+export const toneOf = (state: string): string =>
+  Object.entries(TONES).find(([, states]) => states.includes(state))?.[0] ?? "neutral";
+
+export function Badge({ state }: { state: string }): VNode {
+  return <span class={`badge ${toneOf(state)}`}>{state}</span>;
+}
+
+export function Header({ title, detail, children }: Parent & { title: string; detail?: ComponentChildren }): VNode {
+  return (
+    <header class="header">
+      <h1>{title}</h1>
+      <div class="muted grow">{detail}</div>
+      <div class="row">{children}</div>
+    </header>
+  );
+}
+
+export function Empty({ icon, title, children }: Parent & { icon: IconName; title: string }): VNode {
+  return (
+    <div class="empty">
+      <Icon name={icon} />
+      <h2>{title}</h2>
+      <p>{children}</p>
+    </div>
+  );
+}
+
+export function Problem({
+  error,
+}: {
+  error: (Pick<Failure, "message"> & { next?: string | undefined }) | undefined;
+}): VNode | null {
+  if (error === undefined) return null;
+  return (
+    <div class="notice bad" role="alert">
+      <strong>{capitalise(error.message)}</strong>
+      {error.next && <div>{capitalise(error.next)}</div>}
+    </div>
+  );
+}
+
+type LoadedProps<T> = { live: Live<T>; needs?: string; children: (data: T) => ComponentChildren };
+
+/** Renders a query's data, or why there is none. `needs` names the capability that the query requires. */
+export function Loaded<T>({ live: { data, error }, needs, children }: LoadedProps<T>): VNode {
+  if (data !== undefined) return <>{children(data)}</>;
+  if (error === undefined) return <p class="empty loading">Loading…</p>;
+  if (error.code !== "permission-denied")
+    return (
+      <Empty icon="health" title={capitalise(error.message)}>
+        {capitalise(error.next ?? "")}
+      </Empty>
+    );
+  return (
+    <Empty icon="approvals" title="You do not have access to this">
+      Ask the space's operator for{" "}
+      {needs ? (
+        <>
+          the <code>{needs}</code> capability
+        </>
+      ) : (
+        "permission to read it"
+      )}
+      .
+    </Empty>
+  );
+}
+
+export function Table({ label, columns, children }: Parent & { label: string; columns: string[] }): VNode {
+  return (
+    <div class="card table" role="group" aria-label={label} tabIndex={0}>
+      <table>
+        <thead>
+          <tr>
+            {columns.map((name) => (
+              <th key={name}>{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>{children}</tbody>
+      </table>
+    </div>
+  );
+}
+
+/** Omits facts that are undefined. */
+export function Facts({ facts }: { facts: Record<string, ComponentChildren> }): VNode {
+  return (
+    <dl class="facts">
+      {Object.entries(facts).map(
+        ([name, value]) =>
+          value !== undefined && (
+            <div key={name}>
+              <dt>{name}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
+}
+
+export function Json({ title, value }: { title?: string; value: unknown }): VNode | null {
+  return value === undefined ? null : (
+    <div>
+      {title && <h3>{title}</h3>}
+      <pre>{JSON.stringify(value, undefined, 2)}</pre>
+    </div>
+  );
+}
+
+type ChoicesProps = {
+  label: string;
+  options: Record<string, string>;
+  value: string;
+  onChange: (value: string) => void;
+};
+
+export function Choices({ label, options, value, onChange }: ChoicesProps): VNode {
+  return (
+    <div class="choices" role="group" aria-label={label}>
+      {Object.entries(options).map(([key, text]) => (
+        <button key={key} aria-pressed={key === value} onClick={() => onChange(key)}>
+          {text}
+        </button>
+      ))}
+    </div>
+  );
+}
+
+export function Search({ label, value, onChange }: Omit<ChoicesProps, "options">): VNode {
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      value={value}
+      onInput={(event) => onChange(event.currentTarget.value)}
+    />
+  );
+}
+
+/** The current time. The component renders again every second. */
+export function useNow(): number {
+  const [, tick] = useState(0);
+  useEffect(() => {
+    const timer = setInterval(() => tick(Date.now()), 1000);
+    return () => clearInterval(timer);
+  }, []);
+  return Date.now();
+}

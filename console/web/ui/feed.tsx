@@ -1,0 +1,26 @@
+/** A scrolling log that follows new entries unless the reader has scrolled up. */
+import type { VNode } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import type { Parent } from "./elements.tsx";
+
+const NEAR_END_PX = 60;
+
+export function Feed({ label, children }: Parent & { label: string }): VNode {
+  const feed = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    const element = feed.current as HTMLDivElement;
+    let previousEnd = 0;
+    const observer = new ResizeObserver(() => {
+      const end = element.scrollHeight - element.clientHeight;
+      if (previousEnd - element.scrollTop < NEAR_END_PX) element.scrollTop = end;
+      previousEnd = end;
+    });
+    for (const observed of [element, ...element.children]) observer.observe(observed);
+    return () => observer.disconnect();
+  }, []);
+  return (
+    <div class="feed" role="log" aria-label={label} tabIndex={0} ref={feed}>
+      <div>{children}</div>
+    </div>
+  );
+}

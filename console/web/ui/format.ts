@@ -1,0 +1,29 @@
+/** Formats values for display. */
+import type { Me } from "../data/api.ts";
+
+const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
+const DATE = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" });
+
+/** A sender chooses a message's time, so it may be out of range. */
+export function clock(at: number): string {
+  const date = new Date(at);
+  if (Number.isNaN(date.getTime())) return "unknown time";
+  return (date.toDateString() === new Date().toDateString() ? TIME : DATE).format(date);
+}
+
+export function duration(ms: number): string {
+  if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
+  if (ms < 60_000) return `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`;
+  const minutes = Math.floor(ms / 60_000);
+  if (minutes < 60) return `${minutes} min`;
+  return minutes < 2880 ? `${Math.floor(minutes / 60)} h ${minutes % 60} min` : `${Math.round(minutes / 1440)} days`;
+}
+
+export const capitalise = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Omits the owner from the user's own actors. */
+export const shortId = (id: string, { owner }: Me): string =>
+  id.startsWith(`${owner}.`) ? id.slice(owner.length + 1) : id;
+
+export const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);

@@ -1,0 +1,80 @@
+/** Form fields, and a button that opens a form in a modal dialog. */
+import type { ComponentChildren, VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useAction } from "../data/live.ts";
+import { type Parent, Problem } from "./elements.tsx";
+
+/** Returns a field's text, or `undefined` if it is empty. */
+export type Values = (name: string) => string | undefined;
+
+export function valuesOf(form: HTMLFormElement): Values {
+  const data = new FormData(form);
+  return (name) => (data.get(name) as string | null) || undefined;
+}
+
+export function parseJsonField(label: string, text: string | undefined): unknown {
+  try {
+    return text === undefined ? undefined : JSON.parse(text);
+  } catch {
+    throw new Error(`${label} is not valid JSON`);
+  }
+}
+
+export function Field({ label, hint, children }: Parent & { label: string; hint?: string | undefined }): VNode {
+  return (
+    <label class="field">
+      <span>
+        {label} <small>{hint}</small>
+      </span>
+      {children}
+    </label>
+  );
+}
+
+type DialogProps = Parent & {
+  title: string;
+  confirm: string;
+  tone?: string;
+  onSubmit: (values: Values) => Promise<unknown>;
+};
+
+export function DialogButton({ icon, ...props }: DialogProps & { icon?: ComponentChildren }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <button class={props.tone} aria-label={props.title} onClick={() => setOpen(true)}>
+        {icon ?? props.title}
+      </button>
+      {isOpen && <Dialog {...props} onClose={() => setOpen(false)} />}
+    </>
+  );
+}
+
+function Dialog({ title, confirm, tone, onSubmit, onClose, children }: DialogProps & { onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const action = useAction();
+  const close = (): void => dialog.current?.close();
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    const values = valuesOf(event.target as HTMLFormElement);
+    action.run(() => onSubmit(values).then(close));
+  };
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <form class="stack" onSubmit={submit}>
+        <h2>{title}</h2>
+        {children}
+        <Problem error={action.error} />
+        <div class="row end">
+          <button type="button" onClick={close}>
+            Close
+          </button>
+          <button class={tone === "danger" ? tone : "primary"} aria-disabled={action.isBusy}>
+            {action.isBusy ? "Working…" : confirm}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}

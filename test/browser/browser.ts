@@ -1,0 +1,76 @@
+/** Drives the console in the machine's Chromium. */
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import axe from "axe-core";
+import { type Browser, type Locator, type Page, chromium } from "playwright-core";
+
+const WAIT_MS = 60_000;
+
+export function launchBrowser(): Promise<Browser> {
+  const onPath = (process.env["PATH"] ?? "").split(delimiter).map((directory) => join(directory, "chromium"));
+  const executablePath = process.env["CHROMIUM_BIN"] ?? onPath.find((path) => existsSync(path));
+  if (executablePath === undefined) throw new Error("the browser tests need chromium on PATH, or CHROMIUM_BIN");
+  // The last flag stops Chromium from contacting other hosts.
+  return chromium.launch({
+    executablePath,
+    args: ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+  });
+}
+
+/** Opens a URL in a new profile. `problems` collects exceptions, policy violations and requests to other hosts. */
+export async function openPage(browser: Browser, url: string, problems: string[]): Promise<Page> {
+  const page = await browser.newPage({
+    baseURL: new URL(url).origin,
+    viewport: { width: 1280, height: 800 },
+    locale: "en-US",
+  });
+  page.setDefaultTimeout(WAIT_MS);
+  page.on("pageerror", (error) => problems.push(String(error.stack)));
+  page.on(
+    "console",
+    (message) => /Content Security Policy|Trusted/.test(message.text()) && problems.push(message.text()),
+  );
+  page.on("request", (request) => new URL(request.url()).hostname === "127.0.0.1" || problems.push(request.url()));
+  await page.goto(url);
+  await page.locator("main").waitFor();
+  return page;
+}
+
+export const click = (scope: Page | Locator, name: string): Promise<void> =>
+  scope.getByRole("button", { name, exact: true }).click();
+
+/** Waits until an element that matches the selector shows the text. */
+export async function expectText(page: Page, selector: string, text: string | RegExp): Promise<void> {
+  try {
+    await page.locator(selector, { hasText: text }).first().waitFor();
+  } catch (cause) {
+    throw new Error(`${selector} never showed ${String(text)}. The page shows:\n${await page.innerText("body")}`, {
+      cause,
+    });
+  }
+}
+
+export async function sendMessage(page: Page, text: string): Promise<void> {
+  await page.getByLabel("Message", { exact: true }).fill(text);
+  await page.keyboard.press("Enter");
+}
+
+/** Returns axe's serious and critical findings in both themes, and any overflow at phone width. */
+export async function accessibilityProblems(page: Page): Promise<string[]> {
+  if (await page.evaluate("!window.axe")) await page.evaluate(axe.source);
+  const found: string[] = [];
+  for (const [colorScheme, width] of [
+    ["dark", 375],
+    ["light", 1280],
+  ] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 800 });
+    const violations = await page.evaluate<axe.Result[]>(
+      "axe.run({ iframes: false, preload: false, resultTypes: ['violations'] }).then((result) => result.violations)",
+    );
+    const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+    found.push(...serious.map(({ id, nodes }) => `${colorScheme}: ${id}: ${nodes[0]?.html}`));
+    if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) found.push(`wider than ${width} px`);
+  }
+  return found;
+}

@@ -1,0 +1,49 @@
+/** Sign-in to a shared console, with a real identity provider and tokens that expire during the test. */
+import { expect, test } from "vitest";
+import { loadAssets } from "../../console/server/assets.ts";
+import { consoleConfig } from "../../console/server/config.ts";
+import { startConsole } from "../../console/server/server.ts";
+import { startAuthService } from "../support/auth-service.ts";
+import { followPages } from "../support/browsing.ts";
+import { startIdentityProvider } from "../support/identity-provider.ts";
+import { NATIVE_CLIENT } from "../support/native-client.ts";
+import { freePort } from "../support/nats-server.ts";
+import { startSpace } from "../support/space.ts";
+import { click, expectText, launchBrowser, openPage } from "./browser.ts";
+
+test("a person signs in at the identity provider, stays signed in, and signs out", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const stop = async (part: { stop: () => Promise<unknown> }): Promise<void> => void (await part.stop());
+  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 20 }), stop);
+  const space = cleanup.adopt(await startSpace({ auth: "user" }), stop);
+  const exchange = `127.0.0.1:${await freePort()}`;
+  const env = {
+    COTAL_IDP_ISSUER: idp.issuer,
+    COTAL_IDP_AUDIENCE: NATIVE_CLIENT,
+    COTAL_AUTH_PUBLIC: `main=${exchange}`,
+    COTAL_AUTH_PUBLIC_PLAIN: "true",
+  };
+  cleanup.adopt(await startAuthService(space, { env }), stop);
+  const { values } = consoleConfig.read({
+    env: { COTAL_SERVERS: space.url, COTAL_CONSOLE_PORT: "0", COTAL_CONSOLE_EXCHANGE: `http://${exchange}` },
+  });
+  const { url } = cleanup.adopt(await startConsole(values, await loadAssets()), ({ close }) => close());
+  const page = await openPage(cleanup.use(await launchBrowser()), url, []);
+  await expectText(page, "a[href='/sign-in']", "Sign in with your identity provider");
+
+  // The provider's own pages load fonts from another host, so they are filled in without the browser.
+  const redirect = await page.request.get("/sign-in", { maxRedirects: 0 });
+  const { url: callback } = await followPages(redirect.headers()["location"] ?? "", { login: "carol" });
+  expect(await (await fetch(callback)).text()).toContain("started in another browser");
+  await page.goto(callback);
+  await expectText(page, ".account", "Acting as cli");
+  await expect.poll(() => idp.granted, { timeout: 60_000 }).toContain("refresh_token");
+
+  const key = await page.evaluate<string>("localStorage.key");
+  const status = async (): Promise<number> =>
+    (await page.request.post("/api/me", { data: {}, headers: { origin: url, "x-console-key": key } })).status();
+  expect(await status()).toBe(200);
+  await click(page, "Sign out");
+  await expectText(page, "h1", "Sign in to Cotal");
+  expect(await status()).toBe(401);
+}, 180_000);
