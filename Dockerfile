@@ -11,6 +11,13 @@ COPY package.json package-lock.json ./
 RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error && \
     rm -rf node_modules/@eplightning
 
+FROM $NODE_IMAGE AS web
+WORKDIR /app
+COPY package.json package-lock.json tsconfig.json ./
+COPY console/web ./console/web
+RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts --no-audit --no-fund --loglevel=error && \
+    node node_modules/vite/bin/vite.js build console/web && rm -rf node_modules
+
 FROM $NODE_IMAGE AS app
 WORKDIR /app
 ENV NODE_ENV=production NODE_COMPILE_CACHE=/app/.compiled
@@ -19,6 +26,8 @@ COPY shared ./shared
 COPY services ./services
 COPY launcher ./launcher
 COPY cli ./cli
+COPY console/server ./console/server
+COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
 COPY examples/workflows ./examples/workflows
 # Make the files readable regardless of the checkout's umask.

@@ -6,6 +6,7 @@
 #   serving         the gateway for durable commands over HTTP
 #   workflow        the host of workflow runs
 #   proxy           one host port each for the loopback exchange and the gateway, however many instances they have
+#   console         the web console, which has no keys and acts as each signed-in user
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
 name: cotal
@@ -243,6 +244,23 @@ services:
     healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7480"] }
     deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
 
+  console:
+    <<: [*image, *tight]
+    command: [node, --max-semi-space-size=4, console/server/main.ts]
+    restart: unless-stopped
+    environment:
+      <<: *space
+      COTAL_CONSOLE_SPACE: ${COTAL_CONSOLE_SPACE:-main}
+      COTAL_CONSOLE_LISTEN: 0.0.0.0
+      COTAL_CONSOLE_URL: ${COTAL_CONSOLE_URL:-http://127.0.0.1:${COTAL_CONSOLE_PORT:-7680}}
+      COTAL_CONSOLE_HOSTS: console:7680
+      COTAL_CONSOLE_EXCHANGE: ${COTAL_CONSOLE_EXCHANGE:-}
+    networks: [plane, outside]
+    # Plain HTTP, so it must stay on 127.0.0.1.
+    ports: ["127.0.0.1:${COTAL_CONSOLE_PORT:-7680}:7680"]
+    healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7680"] }
+    deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
+
   prometheus:
     image: ${COTAL_PROMETHEUS_IMAGE:-prom/prometheus:v3.13.1}
     command:
@@ -278,6 +296,7 @@ services:
     command: [--help]
     environment:
       COTAL_SERVER: nats://broker:4222
+      COTAL_CONSOLE_ADDRESS: http://console:7680
       NODE_EXTRA_CA_CERTS: *extra-ca
     healthcheck: { disable: true }
     # Share auth-edge's network, to reach its exchange on 127.0.0.1.

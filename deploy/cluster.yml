@@ -52,6 +52,9 @@ services:
   manager:
     environment: { COTAL_SERVERS: *servers }
 
+  console:
+    environment: { COTAL_SERVERS: *servers }
+
   delivery:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }

@@ -36,6 +36,7 @@ const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   serving: { "keys-serving": false },
   manager: { "keys-manager": false, managed: true, workspace: true },
   proxy: {},
+  console: {},
   prometheus: { prometheus: true },
 };
 /** Generous, because no test asserts on elapsed time. */
@@ -60,7 +61,7 @@ const isIn = (names: readonly string[], one: Container): boolean => names.includ
 test("A.05 starts without configuration, in read-only, unprivileged containers with separate keys", async () => {
   const all = await project.containers();
   expect(all.map(serviceOf).toSorted()).toEqual(
-    [...DAEMON_SERVICES, ...ONE_SHOTS, "broker", "proxy", "prometheus"].toSorted(),
+    [...DAEMON_SERVICES, ...ONE_SHOTS, "broker", "proxy", "console", "prometheus"].toSorted(),
   );
   for (const one of all) {
     const service = serviceOf(one);

@@ -93,6 +93,7 @@ export async function composeProject({ root = ROOT, settings = {} }: ComposeOpti
     COMPOSE_PROJECT_NAME: name,
     COTAL_IMAGE: "cotal:test",
     COTAL_BROKER_PUBLISH: `127.0.0.1:${port}`,
+    COTAL_CONSOLE_PORT: String(await freePort()),
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
     COTAL_FACE_PORTS: String(await freePort()),
     COTAL_SERVING_PORTS: String(await freePort()),
