@@ -39,7 +39,7 @@ export function generateProfiles(): Generated[] {
     views(),
     ...built.map(section),
     "## Reserved profiles\n",
-    "These are not implemented and cannot be minted.\n",
+    "The specification names these, but they cannot be minted. Their feature is absent, or uses a profile above.\n",
     table(
       ["Profile", "Purpose"],
       unbuilt.map((name) => [code(name), PROFILES[name].summary]),
