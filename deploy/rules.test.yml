@@ -16,7 +16,9 @@ tests:
         alertname: CotalDaemonDown
         exp_alerts:
           - exp_labels: { severity: critical, job: delivery, instance: a }
-            exp_annotations: { summary: "Cannot scrape delivery a" }
+            exp_annotations:
+              summary: "Cannot scrape delivery a"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalDaemonMissing, when a job has no targets
     interval: 15s
@@ -34,7 +36,9 @@ tests:
         alertname: CotalDaemonMissing
         exp_alerts:
           - exp_labels: { severity: critical, job: auth-edge }
-            exp_annotations: { summary: "No auth-edge instance is running" }
+            exp_annotations:
+              summary: "No auth-edge instance is running"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
   - name: CotalDaemonMissing, not for a target that is only down
     interval: 15s
     input_series:
@@ -59,7 +63,9 @@ tests:
         alertname: CotalRunsStuck
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: Workflow runs in main are paused or keep being retried }
+            exp_annotations:
+              summary: Workflow runs in main are paused or keep being retried
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalServingStalled
     interval: 15s
@@ -71,7 +77,9 @@ tests:
         alertname: CotalServingStalled
         exp_alerts:
           - exp_labels: { severity: critical, space: main }
-            exp_annotations: { summary: A Serving service in main is not handling its inputs }
+            exp_annotations:
+              summary: A Serving service in main is not handling its inputs
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalServingStorage
     interval: 15s
@@ -83,7 +91,9 @@ tests:
         alertname: CotalServingStorage
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: A Serving service in main is close to its storage quota }
+            exp_annotations:
+              summary: A Serving service in main is close to its storage quota
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalCheckFailing
     interval: 15s
@@ -98,7 +108,9 @@ tests:
         alertname: CotalCheckFailing
         exp_alerts:
           - exp_labels: { severity: warning, job: auth-edge, instance: a, check: "connection:main.front" }
-            exp_annotations: { summary: "Health check connection:main.front is failing on auth-edge a; see /readyz" }
+            exp_annotations:
+              summary: "Health check connection:main.front is failing on auth-edge a; see /readyz"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalNoPlane
     interval: 15s
@@ -117,9 +129,13 @@ tests:
         alertname: CotalNoPlane
         exp_alerts:
           - exp_labels: { severity: critical, space: main }
-            exp_annotations: { summary: "The authority plane of main has 0 holders instead of 1" }
+            exp_annotations:
+              summary: "The authority plane of main has 0 holders instead of 1"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
           - exp_labels: { severity: critical, space: two }
-            exp_annotations: { summary: "The authority plane of two has 2 holders instead of 1" }
+            exp_annotations:
+              summary: "The authority plane of two has 2 holders instead of 1"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalNoWriter
     interval: 15s
@@ -137,7 +153,9 @@ tests:
         alertname: CotalNoWriter
         exp_alerts:
           - exp_labels: { severity: critical, space: main, group: "1" }
-            exp_annotations: { summary: "Member group 1 of main has no fan-out writer" }
+            exp_annotations:
+              summary: "Member group 1 of main has no fan-out writer"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalPostsLost
     interval: 15s
@@ -154,9 +172,13 @@ tests:
         alertname: CotalPostsLost
         exp_alerts:
           - exp_labels: { severity: critical, space: main, group: "0" }
-            exp_annotations: { summary: "Posts in main were deleted before they were copied to members" }
+            exp_annotations:
+              summary: "Posts in main were deleted before they were copied to members"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
           - exp_labels: { severity: critical, space: main, group: "1" }
-            exp_annotations: { summary: "Posts in main were deleted before they were copied to members" }
+            exp_annotations:
+              summary: "Posts in main were deleted before they were copied to members"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
   - name: CotalPostsLost, resolves after ten minutes
     interval: 15s
     input_series:
@@ -166,7 +188,9 @@ tests:
         alertname: CotalPostsLost
         exp_alerts:
           - exp_labels: { severity: critical, space: main, group: "0" }
-            exp_annotations: { summary: "Posts in main were deleted before they were copied to members" }
+            exp_annotations:
+              summary: "Posts in main were deleted before they were copied to members"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
       - eval_time: 12m
         alertname: CotalPostsLost
 
@@ -181,7 +205,9 @@ tests:
         alertname: CotalStreamRolledBack
         exp_alerts:
           - exp_labels: { severity: critical, space: main }
-            exp_annotations: { summary: A stream of main lost its newest messages }
+            exp_annotations:
+              summary: A stream of main lost its newest messages
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalFanoutFails
     interval: 15s
@@ -194,7 +220,9 @@ tests:
         alertname: CotalFanoutFails
         exp_alerts:
           - exp_labels: { severity: warning, space: main, group: "0" }
-            exp_annotations: { summary: "Fan-out for group 0 of main keeps failing" }
+            exp_annotations:
+              summary: "Fan-out for group 0 of main keeps failing"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   # The value is the time at which the oldest post began waiting, or 0 if none is.
   - name: CotalCopiesLate
@@ -210,7 +238,9 @@ tests:
         alertname: CotalCopiesLate
         exp_alerts:
           - exp_labels: { severity: warning, space: main, group: "0" }
-            exp_annotations: { summary: "Fan-out for group 0 of main is 2m 0s behind" }
+            exp_annotations:
+              summary: "Fan-out for group 0 of main is 2m 0s behind"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalRequestsFail
     interval: 15s
@@ -224,7 +254,9 @@ tests:
         alertname: CotalRequestsFail
         exp_alerts:
           - exp_labels: { severity: warning, job: provisioner, space: main, command: mint }
-            exp_annotations: { summary: "Command mint is failing on provisioner in main" }
+            exp_annotations:
+              summary: "Command mint is failing on provisioner in main"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalOverload
     interval: 15s
@@ -237,9 +269,13 @@ tests:
         alertname: CotalOverload
         exp_alerts:
           - exp_labels: { severity: warning, job: auth-edge, space: main }
-            exp_annotations: { summary: "auth-edge is rejecting requests in main because of rate or concurrency limits" }
+            exp_annotations:
+              summary: "auth-edge is rejecting requests in main because of rate or concurrency limits"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
           - exp_labels: { severity: warning, job: delivery, space: main }
-            exp_annotations: { summary: "delivery is rejecting requests in main because of rate or concurrency limits" }
+            exp_annotations:
+              summary: "delivery is rejecting requests in main because of rate or concurrency limits"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalConnectsDenied
     interval: 15s
@@ -255,7 +291,9 @@ tests:
         alertname: CotalConnectsDenied
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "6 logins per second to main are being denied" }
+            exp_annotations:
+              summary: "6 logins per second to main are being denied"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalConnectsSlow
     interval: 15s
@@ -271,7 +309,9 @@ tests:
         alertname: CotalConnectsSlow
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "The p99 login time in main is over 1 second" }
+            exp_annotations:
+              summary: "The p99 login time in main is over 1 second"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalUntaken
     interval: 15s
@@ -286,7 +326,9 @@ tests:
         alertname: CotalUntaken
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "Role requests in main are being fetched but not taken" }
+            exp_annotations:
+              summary: "Role requests in main are being fetched but not taken"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalConnectionsUnseen
     interval: 15s
@@ -300,7 +342,9 @@ tests:
         alertname: CotalConnectionsUnseen
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "Cannot list all connections to main, so revocations cannot complete" }
+            exp_annotations:
+              summary: "Cannot list all connections to main, so revocations cannot complete"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalAgentEscalated
     interval: 15s
@@ -312,7 +356,9 @@ tests:
         alertname: CotalAgentEscalated
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "An agent in main was retired after repeated crashes" }
+            exp_annotations:
+              summary: "An agent in main was retired after repeated crashes"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalManagersFull
     interval: 15s
@@ -325,7 +371,9 @@ tests:
         alertname: CotalManagersFull
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "No manager of main has room for another agent" }
+            exp_annotations:
+              summary: "No manager of main has room for another agent"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   # Expiry two hours before and after the 7-day threshold.
   - name: CotalEvictorEnds
@@ -338,7 +386,9 @@ tests:
         alertname: CotalEvictorEnds
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "The delivery service's system credential for main expires within 7 days" }
+            exp_annotations:
+              summary: "The delivery service's system credential for main expires within 7 days"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   # Expiry two hours before and after the 14-day threshold.
   - name: CotalIssuerKeysFailing
@@ -351,7 +401,9 @@ tests:
         alertname: CotalIssuerKeysFailing
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "The identity provider's keys for main cannot be fetched" }
+            exp_annotations:
+              summary: "The identity provider's keys for main cannot be fetched"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalCertificateEnds
     interval: 15s
@@ -363,7 +415,9 @@ tests:
         alertname: CotalCertificateEnds
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: "The public exchange's certificate for main expires within 14 days" }
+            exp_annotations:
+              summary: "The public exchange's certificate for main expires within 14 days"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalSubmissionsStalled
     interval: 15s
@@ -376,7 +430,9 @@ tests:
         alertname: CotalSubmissionsStalled
         exp_alerts:
           - exp_labels: { severity: critical, space: main }
-            exp_annotations: { summary: Submissions in main are not being decided }
+            exp_annotations:
+              summary: Submissions in main are not being decided
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalLoopRestarts
     interval: 15s
@@ -389,7 +445,9 @@ tests:
         alertname: CotalLoopRestarts
         exp_alerts:
           - exp_labels: { severity: warning, job: provisioner, instance: a, loop: "space:main" }
-            exp_annotations: { summary: "Loop space:main on provisioner keeps restarting" }
+            exp_annotations:
+              summary: "Loop space:main on provisioner keeps restarting"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   # Continuous failures, and one broker restart.
   - name: CotalTimersFail
@@ -402,7 +460,9 @@ tests:
         alertname: CotalTimersFail
         exp_alerts:
           - exp_labels: { severity: warning, space: main }
-            exp_annotations: { summary: Timers in main cannot be scheduled or expired }
+            exp_annotations:
+              summary: Timers in main cannot be scheduled or expired
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   # Just above and below the threshold of 350 MiB (367 million bytes), and a short burst.
   - name: CotalMemory
@@ -419,4 +479,6 @@ tests:
         alertname: CotalMemory
         exp_alerts:
           - exp_labels: { severity: warning, job: auth-edge, instance: a }
-            exp_annotations: { summary: auth-edge a is close to its memory limit }
+            exp_annotations:
+              summary: auth-edge a is close to its memory limit
+              runbook: docs/operations/monitoring.md#respond-to-an-alert

@@ -6,27 +6,37 @@ groups:
         expr: up == 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}" }
+        annotations:
+          summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
         expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="manager"}) or absent(up{job="serving"}) or absent(up{job="workflow"})
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "No {{ $labels.job }} instance is running" }
+        annotations:
+          summary: "No {{ $labels.job }} instance is running"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalCheckFailing
         expr: '{__name__=~"cotal_[a-z]+_check_state"} == 0'
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "Health check {{ $labels.check }} is failing on {{ $labels.job }} {{ $labels.instance }}; see /readyz" }
+        annotations:
+          summary: "Health check {{ $labels.check }} is failing on {{ $labels.job }} {{ $labels.instance }}; see /readyz"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalNoPlane
         expr: sum by (space) (cotal_auth_plane_held) != 1
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "The authority plane of {{ $labels.space }} has {{ $value }} holders instead of 1" }
+        annotations:
+          summary: "The authority plane of {{ $labels.space }} has {{ $value }} holders instead of 1"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalNoWriter
         expr: sum by (space, group) (cotal_delivery_group_held) == 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "Member group {{ $labels.group }} of {{ $labels.space }} has no fan-out writer" }
+        annotations:
+          summary: "Member group {{ $labels.group }} of {{ $labels.space }} has no fan-out writer"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalPostsLost
         # The second term covers a loss found at startup, when the counter first appears above zero.
         expr: |
@@ -35,7 +45,9 @@ groups:
             cotal_delivery_fanout_events_total{state="gap"} unless cotal_delivery_fanout_events_total{state="gap"} offset 10m
           ) > 0
         labels: { severity: critical }
-        annotations: { summary: "Posts in {{ $labels.space }} were deleted before they were copied to members" }
+        annotations:
+          summary: "Posts in {{ $labels.space }} were deleted before they were copied to members"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalStreamRolledBack
         # The "unless" terms cover a rollback found at startup, when the counter first appears above zero.
         expr: |
@@ -48,96 +60,138 @@ groups:
             cotal_provisioner_consumer_rewinds_total unless cotal_provisioner_consumer_rewinds_total offset 10m
           ) > 0
         labels: { severity: critical }
-        annotations: { summary: "A stream of {{ $labels.space }} lost its newest messages" }
+        annotations:
+          summary: "A stream of {{ $labels.space }} lost its newest messages"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalFanoutFails
         expr: sum by (space, group) (increase(cotal_delivery_fanout_events_total{state="failed"}[10m])) > 5
         labels: { severity: warning }
-        annotations: { summary: "Fan-out for group {{ $labels.group }} of {{ $labels.space }} keeps failing" }
+        annotations:
+          summary: "Fan-out for group {{ $labels.group }} of {{ $labels.space }} keeps failing"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalCopiesLate
         expr: max by (space, group) (time() - (cotal_delivery_fanout_waiting_since_seconds > 0)) > 30
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "Fan-out for group {{ $labels.group }} of {{ $labels.space }} is {{ $value | humanizeDuration }} behind" }
+        annotations:
+          summary: "Fan-out for group {{ $labels.group }} of {{ $labels.space }} is {{ $value | humanizeDuration }} behind"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRequestsFail
         expr: sum by (job, space, command) (rate({__name__=~"cotal_[a-z]+_requests_total", result=~"internal|unavailable|deadline-exceeded"}[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "Command {{ $labels.command }} is failing on {{ $labels.job }} in {{ $labels.space }}" }
+        annotations:
+          summary: "Command {{ $labels.command }} is failing on {{ $labels.job }} in {{ $labels.space }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalOverload
         expr: sum by (job, space) (rate({__name__=~"cotal_[a-z]+_(requests|exchanges|connects)_total", result=~"resource-exhausted|busy|limited"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.job }} is rejecting requests in {{ $labels.space }} because of rate or concurrency limits" }
+        annotations:
+          summary: "{{ $labels.job }} is rejecting requests in {{ $labels.space }} because of rate or concurrency limits"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalConnectsDenied
         expr: sum by (space) (rate(cotal_auth_connects_total{result!="ok"}[5m])) > 5
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "{{ $value }} logins per second to {{ $labels.space }} are being denied" }
+        annotations:
+          summary: "{{ $value }} logins per second to {{ $labels.space }} are being denied"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalConnectsSlow
         expr: histogram_quantile(0.99, sum by (space, le) (rate(cotal_auth_connect_duration_seconds_bucket[5m]))) > 1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "The p99 login time in {{ $labels.space }} is over 1 second" }
+        annotations:
+          summary: "The p99 login time in {{ $labels.space }} is over 1 second"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalUntaken
         expr: max by (space) (cotal_delivery_untaken_deliveries) > 0
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "Role requests in {{ $labels.space }} are being fetched but not taken" }
+        annotations:
+          summary: "Role requests in {{ $labels.space }} are being fetched but not taken"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalConnectionsUnseen
         expr: sum by (space) (increase(cotal_delivery_connection_looks_total{result="partial"}[10m])) > 3
         labels: { severity: warning }
-        annotations: { summary: "Cannot list all connections to {{ $labels.space }}, so revocations cannot complete" }
+        annotations:
+          summary: "Cannot list all connections to {{ $labels.space }}, so revocations cannot complete"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalEvictorEnds
         expr: min by (space) (cotal_delivery_system_credential_end_seconds) - time() < 7 * 86400
         labels: { severity: warning }
-        annotations: { summary: "The delivery service's system credential for {{ $labels.space }} expires within 7 days" }
+        annotations:
+          summary: "The delivery service's system credential for {{ $labels.space }} expires within 7 days"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalIssuerKeysFailing
         expr: max by (space) (cotal_auth_issuer_keys_failing) == 1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "The identity provider's keys for {{ $labels.space }} cannot be fetched" }
+        annotations:
+          summary: "The identity provider's keys for {{ $labels.space }} cannot be fetched"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalCertificateEnds
         expr: min by (space) (cotal_auth_certificate_end_seconds) - time() < 14 * 86400
         labels: { severity: warning }
-        annotations: { summary: "The public exchange's certificate for {{ $labels.space }} expires within 14 days" }
+        annotations:
+          summary: "The public exchange's certificate for {{ $labels.space }} expires within 14 days"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRunsStuck
         expr: max by (space) (cotal_workflow_open_runs{state=~"paused|retrying"}) > 0
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "Workflow runs in {{ $labels.space }} are paused or keep being retried" }
+        annotations:
+          summary: "Workflow runs in {{ $labels.space }} are paused or keep being retried"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalServingStalled
         expr: max by (space) (cotal_serving_backlog_seconds) > 60
         labels: { severity: critical }
-        annotations: { summary: "A Serving service in {{ $labels.space }} is not handling its inputs" }
+        annotations:
+          summary: "A Serving service in {{ $labels.space }} is not handling its inputs"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalServingStorage
         expr: max by (space) (cotal_serving_storage_ratio) > 0.9
         labels: { severity: warning }
-        annotations: { summary: "A Serving service in {{ $labels.space }} is close to its storage quota" }
+        annotations:
+          summary: "A Serving service in {{ $labels.space }} is close to its storage quota"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTimersFail
         expr: sum by (space) (increase(cotal_provisioner_timer_faults_total[2m])) > 0
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "Timers in {{ $labels.space }} cannot be scheduled or expired" }
+        annotations:
+          summary: "Timers in {{ $labels.space }} cannot be scheduled or expired"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalAgentEscalated
         expr: sum by (space) (increase(cotal_manager_agents_ended_total{state="escalated"}[15m])) > 0
         labels: { severity: warning }
-        annotations: { summary: "An agent in {{ $labels.space }} was retired after repeated crashes" }
+        annotations:
+          summary: "An agent in {{ $labels.space }} was retired after repeated crashes"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalManagersFull
         expr: sum by (space) (cotal_manager_free_slots) == 0
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "No manager of {{ $labels.space }} has room for another agent" }
+        annotations:
+          summary: "No manager of {{ $labels.space }} has room for another agent"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalSubmissionsStalled
         expr: max by (space) (cotal_provisioner_undecided_submissions) > 0 unless sum by (space) (rate(cotal_provisioner_submissions_total[2m])) > 0
         for: 5m
         labels: { severity: critical }
-        annotations: { summary: "Submissions in {{ $labels.space }} are not being decided" }
+        annotations:
+          summary: "Submissions in {{ $labels.space }} are not being decided"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }
-        annotations: { summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting" }
+        annotations:
+          summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalMemory
         expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024 or process_resident_memory_bytes{job=~"workflow"} > 900 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit" }
+        annotations:
+          summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
