@@ -1,4 +1,5 @@
 /** Runs a program over its journal, either with a host or as a dry walk. */
+import { toCotalError } from "../protocol/base/errors.ts";
 import type { Code } from "./codes.ts";
 import { diagnose } from "./diagnostics.ts";
 import { Branch, toStepError } from "./engine/branch.ts";
@@ -34,6 +35,8 @@ export async function dryWalk(
   const host: Host = { now: () => run.pins.startedAt, append: () => Promise.resolve(), perform: never, cancel: never };
   const walk = new Walk(run, host, trace);
   const result = await Promise.race([runToEnd(program, new Branch(walk)), walk.allBlocked().then(() => undefined)]);
+  walk.memory.release();
+  if (walk.haltedBy?.code === "L5012") throw toCotalError(walk.haltedBy.cause);
   return { ...trace, result };
 }
 
@@ -46,6 +49,7 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
     ? undefined
     : await Promise.race([root.run(() => program.main(cotalRecord(root), root)), walk.halted.promise]);
   await walk.appended;
+  walk.memory.release();
   const open = [...walk.open.values()];
   if (walk.haltedBy) {
     const { code, cause } = walk.haltedBy;

@@ -1,7 +1,7 @@
 /** Compiles statements. */
 import type * as ast from "acorn";
 import { type Eventual, after, iterate, recover } from "../runtime/eventual.ts";
-import { ProgramError, type Value, elementsOf, equals } from "../runtime/values.ts";
+import { ProgramError, type Value, elementsOf, equals, isRecord } from "../runtime/values.ts";
 import { type Node, positionOf } from "../syntax/tree.ts";
 import { compilePattern, compileStore } from "./assignments.ts";
 import { compileExpression } from "./expressions.ts";
@@ -174,6 +174,9 @@ function catching<T>(body: Closure<T>, handle: (error: ProgramError, env: Env) =
         thrown.at ??= context.at;
         context.calls = calls;
         context.meter.spend(EXCEPTION_UNITS);
+        // The engine creates its messages without counting them, and the program can now keep this one.
+        const message = isRecord(thrown.value) ? thrown.value["message"] : undefined;
+        if (typeof message === "string") context.meter.allocateString(message.length);
         return handle(thrown, env);
       },
     );

@@ -10,9 +10,10 @@
  */
 import { deferred } from "../../async/deferred.ts";
 import type { Json } from "../../protocol/base/canonical.ts";
-import { toCotalError } from "../../protocol/base/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
 import { Halt, Meter } from "../runtime/meter.ts";
+import { MemoryShare } from "../runtime/shared-memory.ts";
 import type { EffectRequest, Host, JournalEntry, RunState } from "../types.ts";
 import { Agents } from "./agents.ts";
 import { foldJournal } from "./journal.ts";
@@ -41,6 +42,8 @@ export class Walk {
   /** The effects that may be active at the host, by key. */
   readonly open = new Map<string, EffectRequest>();
   readonly performing = new Set<EffectRequest>();
+  /** Releasing a run during a call would leave the call's outcome unknown, so such a run may use the reserve. */
+  readonly memory = new MemoryShare(() => [...this.open.values()].some(({ kind }) => kind === "call"));
   readonly halted = deferred<void>();
   haltedBy: Halt | undefined;
   output: Json = null;
@@ -54,7 +57,7 @@ export class Walk {
     this.run = run;
     this.host = host;
     this.trace = trace;
-    this.meter = new Meter(run.pins);
+    this.meter = new Meter(run.pins, (bytes) => this.#reserveMemory(bytes));
     this.recorded = foldJournal(run.journal);
     for (const entry of this.recorded.values()) {
       this.#nextSeq = Math.max(this.#nextSeq, entry.seq + 1);
@@ -70,6 +73,7 @@ export class Walk {
   halt(reason: Halt): void {
     this.haltedBy ??= reason;
     this.meter.interrupt = this.haltedBy;
+    this.memory.release();
     this.halted.resolve();
   }
 
@@ -112,6 +116,17 @@ export class Walk {
     do await nextMacrotask();
     while (this.meter.yielding > 0);
     this.#busy -= 1;
+  }
+
+  #reserveMemory(bytes: number): void {
+    if (this.memory.growTo(bytes)) return;
+    const cause = notExecuted(
+      ErrorCode.ResourceExhausted,
+      "other runs are using the workflow host's memory",
+      "try again later, or start another workflow host",
+    );
+    this.halt(new Halt("L5012", cause.message, { cause }));
+    this.assertRunning();
   }
 
   async #store(entry: JournalEntry, previous: Promise<void>): Promise<void> {

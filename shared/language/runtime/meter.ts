@@ -30,11 +30,14 @@ export class Meter {
   /** Once set, the program's next statement throws it. */
   interrupt: Error | undefined;
   readonly #pins: Pins;
+  readonly #onGrowth: ((bytes: number) => void) | undefined;
   #units = 0;
   #bytes = 0;
   #nextYield: number;
 
-  constructor(pins: Pins) {
+  /** `onGrowth` gets the total after each allocation, and may throw. */
+  constructor(pins: Pins, onGrowth?: (bytes: number) => void) {
+    this.#onGrowth = onGrowth;
     this.#pins = pins;
     this.#nextYield = pins.yieldEvery;
   }
@@ -62,6 +65,7 @@ export class Meter {
     if (this.#bytes > LIMITS.memoryBytes) {
       throw new Halt("L4102", `the run created more than ${LIMITS.memoryBytes / 2 ** 20} MiB of values`);
     }
+    this.#onGrowth?.(this.#bytes);
     this.read(bytes);
   }
 

@@ -1,0 +1,40 @@
+/**
+ * Limits the memory of all programs in one process together.
+ *
+ * Invariants
+ * 1. A small program is never refused, whatever the others use.
+ * 2. The total exceeds the limit of one run, so a run that was refused succeeds once others have finished.
+ */
+const MIB = 1024 * 1024;
+const UNCOUNTED_BYTES = 2 * MIB;
+const TOTAL_BYTES = 384 * MIB;
+const RESERVE_BYTES = 128 * MIB;
+
+let usedBytes = 0;
+
+/** One program's part of the total. */
+export class MemoryShare {
+  readonly #mayUseReserve: () => boolean;
+  #bytes = UNCOUNTED_BYTES;
+  #isReleased = false;
+
+  constructor(mayUseReserve: () => boolean) {
+    this.#mayUseReserve = mayUseReserve;
+  }
+
+  /** Returns false if there is not enough left. */
+  growTo(bytes: number): boolean {
+    if (bytes <= this.#bytes) return true;
+    const total = usedBytes + bytes - this.#bytes;
+    const fits = total <= TOTAL_BYTES || (total <= TOTAL_BYTES + RESERVE_BYTES && this.#mayUseReserve());
+    if (!fits || this.#isReleased) return false;
+    usedBytes = total;
+    this.#bytes = bytes;
+    return true;
+  }
+
+  release(): void {
+    if (!this.#isReleased) usedBytes -= this.#bytes - UNCOUNTED_BYTES;
+    this.#isReleased = true;
+  }
+}
