@@ -15,6 +15,7 @@ import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../share
 import { type Principal, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
 import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
 import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { CHAT_PARENT } from "../../../shared/protocol/ledger/chat-rows.ts";
 import { isRunActor, runActor } from "../../../shared/protocol/ledger/run-rows.ts";
 import { readActor } from "../plane/actor-reads.ts";
 import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
@@ -33,6 +34,10 @@ type Spawner = { readonly parent: ActorRow; readonly limit: ActorLists };
 
 export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
   const spawner = await resolveSpawner(deps, args.spawner);
+  // Its owner could no longer sign in, and other agents would take it for a person.
+  if (args.actor === CHAT_PARENT) {
+    throw notExecuted(ErrorCode.Conflict, `the name ${args.actor} is reserved for people`, "choose another name");
+  }
   const lists = delegatedLists(spawner, args);
   const { parent } = spawner;
   const agent = { owner: parent.owner, actor: args.actor, secretDigest: args.secretDigest };
@@ -119,8 +124,15 @@ function isEnrolment(row: Row<ActorRow> | undefined, { secretDigest }: AgentRef)
 
 async function requireEnrolment({ ledger }: PlaneDeps, agent: AgentRef): Promise<Row<AgentRow>> {
   const found = await readActor(ledger, agent);
-  if (isEnrolment(found, agent) && found.value.state === "active") return found;
+  if (isEnrolment(found, agent) && found.value.state === "active" && (await hasParent(ledger, found.value)))
+    return found;
   throw notExecuted(ErrorCode.NotFound, `the agent ${dotForm(agent)} is no longer enrolled`, "spawn it again");
+}
+
+/** An agent whose parent has ended can never sign in again, so its manager must remove it. */
+async function hasParent(ledger: PlaneDeps["ledger"], { parent }: AgentRow): Promise<boolean> {
+  const row = (await readActor(ledger, parent))?.value;
+  return row?.state === "active" && row.lifecycleUid === parent.lifecycleUid;
 }
 
 const nameInUse = (who: Principal) =>

@@ -40,6 +40,7 @@ function openPlane(ledger: MemoryLedger, over: Partial<PlaneDeps> = {}) {
     deps,
     authority: createAuthority(deps),
     enrol: (args: AgentEnrolArgs, caller = from("manager")) => handlers["agent-enrol"](args, caller),
+    resume: (agent: AgentRef) => handlers["agent-resume"](agent, from("manager")),
     retire: (agent: AgentRef) => handlers["agent-retire"](agent, from("manager")),
     admit: (args: Partial<RunAdmitArgs> = {}) =>
       handlers["run-admit"]({ runId, starter: CLI, ...args }, from("workflow")),
@@ -124,6 +125,24 @@ describe("a managed agent", () => {
     const { uid } = await enrol({ ...bob, secretDigest: "0".repeat(64) });
     await retire(BOB);
     expect(head("bob")).toMatchObject({ state: "active", lifecycleUid: uid });
+  });
+
+  test("is reported as gone once its parent has ended, but not while the parent is only narrowed", async () => {
+    const { enrol, resume, retire, bob, authority, head } = await setUp();
+    await enrol(bob);
+    await authority.narrow(CLI, { allowPublish: [] });
+    await expect(resume(BOB)).rejects.toMatchObject(DENIED);
+    await authority.revoke(CLI);
+    await expect(resume(BOB)).rejects.toMatchObject({ code: "not-found" });
+    await retire(BOB);
+    await expect.poll(() => head("bob")).toMatchObject({ state: "retired" });
+  });
+
+  test("cannot be named cli, even if its owner has no such actor", async () => {
+    const { enrol, bob, authority, grant } = await setUp();
+    const bot = { owner: STRANGER, actor: "bot" };
+    const spawner = { ...bot, uid: (await authority.grant({ ...grant, ...bot })).lifecycleUid };
+    await expect(enrol({ ...bob, spawner, actor: "cli" })).rejects.toMatchObject({ code: "conflict" });
   });
 
   test("does not count against its owner's limit on actors", async () => {
