@@ -33,6 +33,8 @@ export type SharedState = {
   /** The instance ids of the managers that have registered and not reported stopping. */
   readonly managers: () => Promise<string[]>;
   readonly epochOf: (caller: Caller) => Promise<number>;
+  /** False if a managed agent started the run, or the run has been retired. */
+  readonly isUsersRun: (run: Caller) => Promise<boolean>;
   /** Returns `undefined` if the lifecycle has been retired. */
   readonly capabilitiesOf: (caller: Caller) => Promise<readonly string[] | undefined>;
 };
@@ -67,6 +69,10 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: () => readManagers(store, records),
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
+    isUsersRun: async ({ principal, uid }) => {
+      const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
+      return grant !== undefined && grant.startedByAgent !== true;
+    },
     capabilitiesOf: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
       return grant && (grant.capabilities ?? []);

@@ -100,7 +100,7 @@ export async function requireRun(ledger: LedgerStore, actor: string) {
 export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLoginAnswer> {
   const { ledger, space, keys } = deps;
   const { runId, takeoverId, userKey, inboxNonce } = args;
-  const { run, lists } = await requireRun(ledger, runActor(runId));
+  const { run, starter, lists } = await requireRun(ledger, runActor(runId));
   const holder = { principal: principal(run.owner, run.actor), uid: run.uid };
   if ((await readGate(ledger, run.uid))?.value.state !== "open") {
     await activate(ledger, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
@@ -110,7 +110,7 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const scope = { space, holder, inboxNonce };
   const { jwt } = await mintUser<"agent" | "run-journal">({
     ...(takeoverId === undefined
-      ? await prepareFrontLogin(deps, scope, lists)
+      ? await prepareFrontLogin(deps, scope, lists, starter.kind === "managed")
       : { ...signerFor(keys, "store"), profile: "run-journal", scope: { ...scope, runId }, limits: UNLIMITED }),
     userKey,
     expires,
@@ -121,23 +121,34 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
 }
 
 /** The role is left out: it limits what the run's agents may hold, and the run itself takes no requests. */
-async function prepareFrontLogin(deps: RunDeps, holderScope: HolderScope, granted: RunCeiling) {
+async function prepareFrontLogin(
+  deps: RunDeps,
+  holderScope: HolderScope,
+  granted: RunCeiling,
+  startedByAgent: boolean,
+) {
   const { role: _, ...lists } = granted;
   const [{ commands }] = await Promise.all([
     resolveCapabilities(deps.ledger, lists.capabilities),
-    syncAcl(deps, holderScope, lists),
+    syncAcl(deps, holderScope, lists, startedByAgent),
   ]);
   const scope = { ...holderScope, ...lists, commands, serves: false };
   return { ...signerFor(deps.keys, "front"), profile: "agent", scope, limits: deps.limits() } as const;
 }
 
 /** Other daemons check mediated reads and capabilities against this row. */
-async function syncAcl({ ledger, now }: PlaneDeps, { holder }: HolderScope, lists: RunCeiling): Promise<void> {
+async function syncAcl(
+  { ledger, now }: PlaneDeps,
+  { holder }: HolderScope,
+  lists: RunCeiling,
+  startedByAgent: boolean,
+): Promise<void> {
   const key = ledgerKey.acl(holder.principal, holder.uid);
   const { allowSubscribe, capabilities } = lists;
   const credential = rootCredentialId(holder.uid, 1);
   const name = holder.principal.actor;
   const row: AclRow = { v: 1, name, allowSubscribe, capabilities, durables: false, credential, at: now() };
+  if (startedByAgent) row.startedByAgent = true;
   const found = await readRow(ledger, "acl", key, AclRow);
   if (found === undefined) await ledger.create("acl", key, row);
   else if (canonicalDigest({ ...found.value, at: row.at }) !== canonicalDigest(row)) {

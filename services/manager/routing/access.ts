@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. Only an admin reaches another owner's agents. Others get the same error whether or not the agent exists.
- * 2. A managed agent may change only the agents that it spawned, and a workflow run only those of runs.
+ * 2. A managed agent, or a run that one started, may change only the agents that it spawned. Any other run may change
+ *    only the agents of runs.
  * 3. `not-found` is definite. If the manager that has the name does not answer, the error is `unavailable`.
  */
 import type { AgentRef } from "../../../shared/protocol/api/manager-shapes.ts";
@@ -33,7 +34,9 @@ export async function assertAdmin({ state }: RoutingContext, caller: Caller): Pr
   );
 }
 
-export async function isManagedAgent({ state }: RoutingContext, { principal, uid }: Caller): Promise<boolean> {
+/** Whether the caller is a managed agent, or a run that one started. */
+export async function actsForAgent({ state }: RoutingContext, { principal, uid }: Caller): Promise<boolean> {
+  if (isRunActor(principal.actor)) return !(await state.isUsersRun({ principal, uid }));
   const row = await state.name(principal.owner, principal.actor).read();
   return row !== undefined && "lifecycleUid" in row && row.lifecycleUid === uid;
 }
@@ -60,7 +63,8 @@ export async function locate(context: RoutingContext, caller: Caller, ref: Agent
 export async function assertMayChange(context: RoutingContext, caller: Caller, agent: Found["info"]): Promise<void> {
   if (agent.spawnedBy === dotForm(caller.principal)) return;
   // A forked run continues with the agents of the original.
-  if (isRunActor(caller.principal.actor) ? agent.run !== undefined : !(await isManagedAgent(context, caller))) return;
+  const isEligible = !isRunActor(caller.principal.actor) || agent.run !== undefined;
+  if (isEligible && !(await actsForAgent(context, caller))) return;
   throw notExecuted(
     ErrorCode.PermissionDenied,
     `${caller.principal.actor} may control only the agents that it spawned`,

@@ -11,7 +11,7 @@ import { type Found, isOperation, parseHostArgs } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { abandonName } from "../host/claims.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
-import { type RoutingContext, assertAdmin, assertMayChange, isManagedAgent, locate, readName } from "./access.ts";
+import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
 import type { Gathered } from "./fleet.ts";
 import { spawn, turn } from "./goals.ts";
 
@@ -150,7 +150,7 @@ async function setPersona(
   text: string | null,
 ): Promise<shape.PersonaSetAnswer> {
   // Otherwise an agent could rewrite a persona that its owner later spawns with more permissions.
-  if (await isManagedAgent(context, caller)) {
+  if (await actsForAgent(context, caller)) {
     throw notExecuted(ErrorCode.PermissionDenied, "a managed agent cannot change personas", "ask its owner");
   }
   const warnings = text === null ? [] : [...parseDefinedPersona(text, `${name}.md`).warnings];

@@ -118,6 +118,8 @@ export const AclRow = z.strictObject({
   allowSubscribe: z.array(z.string().refine(isChannelPattern)),
   role: z.string().regex(ROLE_TOKEN).optional(),
   capabilities: StoredCapabilities.optional(),
+  /** Set for a workflow run that a managed agent started. */
+  startedByAgent: z.literal(true).optional(),
   /** Whether the lifecycle has an inbox: its `dm_` and `dlv_` consumers. */
   durables: z.boolean(),
   credential: CredentialId,
