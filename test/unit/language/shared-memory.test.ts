@@ -13,7 +13,7 @@ async function hold(source = LARGE, steps = 1): Promise<Execution> {
   const host = new TestHost();
   host.intercept = ({ name }) => (name === "brief" ? Promise.resolve({ status: "ok", result: null }) : never());
   const execution = host.start(source);
-  onTestFinished(execution.release);
+  onTestFinished(() => execution.release());
   await expect.poll(() => host.performed, { timeout: 30_000 }).toHaveLength(steps);
   return execution;
 }
