@@ -167,9 +167,10 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await advanceName(context, record, { state: "draining" });
   if (!hasRunner && record.hasBeenReady)
     await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
+  // Children need their parent's grant to notify their senders. Any that are missed end at their next identity check.
+  await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   await context.identities.retire(credentialOf(record));
   await withdrawStaleApprovals(agent);
-  await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   if (record.worktree !== undefined)
     await removeWorktreeIfClean(gitFor(context), record.worktree).catch(warn("Could not remove a worktree"));
   await advanceName(context, record, { state: "released" });
