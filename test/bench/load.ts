@@ -16,7 +16,7 @@ import { ask, endChild } from "./child.ts";
 import { type SideName, pause } from "./jobs.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";
 import { type Crew, type Shift, actorOf } from "./load-crew.ts";
-import { peakMiB, residentMiB } from "./resident.ts";
+import { cpuTimeMs, peakMiB, residentMiB } from "./resident.ts";
 import { type Spread, countOf, merged, shareOf } from "./spread.ts";
 import { storeCreds } from "./world.ts";
 
@@ -58,52 +58,73 @@ const METRICS = {
   shown50: { metric: "shown_p50", unit: "ms", note: "from the send to the reader" },
   shown99: { metric: "shown_p99", unit: "ms" },
   lag: { metric: "copies_behind", unit: "posts", note: "the most by which the copies were behind the posts" },
+  slowdown: { metric: "receipt_slowdown", unit: "x", aim: "<= 5", note: "p50, against a tenth of the agents" },
   failed: { metric: "failed", unit: "posts", aim: "0" },
-  missing: { metric: "missing", unit: "", aim: "0", note: "owed to readers and not shown three seconds later" },
+  missing: { metric: "missing", unit: "", aim: "0", note: "undelivered after 3 s; unless both are 0, ignore the ratios" },
 } as const satisfies Record<string, Metric>;
 
 export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promise<void> {
-  const space = await startSpace();
+  const ours = await measure("ours", sizes);
+  const bare = await measure("bare", { ...sizes, seconds: sizes.bareSeconds });
+  const channels = Math.ceil(sizes.channels / 10);
+  const agents = (sizes.agents / sizes.channels) * channels;
+  const tenth = await measure("ours", { ...sizes, agents, channels, seconds: sizes.bareSeconds });
+  reportTraffic(report, sizes, ours, bare);
+  const single = (about: Metric, value: number): void => report(benchLine(BENCH, about, [value]), about);
+  for (const { name, resident, peak } of ours.usage) {
+    single({ metric: `rss_${name}`, unit: "MiB", note: `at the end; peak ${Math.round(peak)}` }, resident);
+  }
+  for (const { name, cpuMs } of ours.usage) {
+    single({ metric: `cpu_${name}`, unit: "%", note: "of one core" }, cpuMs / ours.seconds / 10);
+  }
+  single(METRICS.slowdown, medianReceipt(ours) / medianReceipt(tenth));
+}
+
+const medianReceipt = ({ shifts }: Measured): number => shareOf(merged(shifts.map(({ receipt }) => receipt)), 0.5);
+
+/** The resources used by one process. `agents` is the first of the agent processes. */
+type Usage = { readonly name: string; readonly resident: number; readonly peak: number; readonly cpuMs: number };
+
+type Measured = {
+  readonly shifts: readonly Shift[];
+  readonly seconds: number;
+  readonly maxLag: number;
+  readonly usage: readonly Usage[];
+};
+
+/** Runs one side on a new broker, so that it inherits no backlog from another. */
+export async function measure(side: SideName, sizes: LoadSizes): Promise<Measured> {
+  const space = await startSpace({ delivery: side === "ours" });
+  let agents: Crowd | undefined;
   try {
     const store = await space.store();
+    if (side === "bare") await makeStream(store);
+    agents = await crowd(space, side, sizes);
     const lag = await watchLag(store);
-    const ours = await crowd(space, "ours", sizes);
-    const daemons = { broker: space.broker.pid(), provisioner: space.provisioner.pid(), delivery: deliveryPid(space) };
-    const [first = 0] = ours.pids;
-    const memory = Object.entries({ ...daemons, agents: first }).map(
-      ([name, pid]) => [name, residentMiB(pid), peakMiB(pid)] as const,
-    );
-    await ours.end();
-    const mostBehind = lag.stop();
-    await makeStream(store);
-    const bare = await crowd(space, "bare", { ...sizes, seconds: sizes.bareSeconds });
-    await bare.end();
-    say(report, sizes, ours, bare, mostBehind);
-    for (const [name, resident, peak] of memory) {
-      const about: Metric = { metric: `rss_${name}`, unit: "MiB", note: noteOf(name, peak, sizes) };
-      report(benchLine(BENCH, about, [resident]), about);
-    }
+    await agents.run(sizes.warmSeconds);
+    const { broker, provisioner, delivery } = space;
+    const pids = { broker: broker.pid(), provisioner: provisioner.pid(), delivery: delivery?.pid(), agents: agents.pid };
+    const meters = Object.entries(pids).flatMap(([name, pid]) => (pid === undefined ? [] : [startMeter(name, pid)]));
+    const shifts = await agents.run(sizes.seconds);
+    return { shifts, seconds: sizes.seconds, maxLag: lag.stop(), usage: meters.map((read) => read()) };
   } finally {
+    await agents?.end();
     await space.stop();
   }
 }
 
-const noteOf = (name: string, peak: number, { agents, processes }: LoadSizes): string =>
-  `at the end; the most it was: ${Math.round(peak)}${name === "agents" ? `; one process of ${agents / processes} agents` : ""}`;
-
-function deliveryPid({ delivery }: TestSpace): number {
-  if (delivery === undefined) throw new Error("no delivery service runs");
-  return delivery.pid();
+function startMeter(name: string, pid: number): () => Usage {
+  const before = cpuTimeMs(pid);
+  return () => ({ name, resident: residentMiB(pid), peak: peakMiB(pid), cpuMs: cpuTimeMs(pid) - before });
 }
 
 type Crowd = {
-  readonly shifts: readonly Shift[];
-  readonly seconds: number;
-  readonly pids: readonly number[];
+  readonly run: (seconds: number) => Promise<Shift[]>;
+  readonly pid: number | undefined;
   readonly end: () => Promise<void>;
 };
 
-/** Connects the agents, warms them up and runs the workload. */
+/** Connects the agents. */
 async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promise<Crowd> {
   const creds = side === "ours" ? await mintAll(space, sizes) : [await storeCreds(space)];
   const each = Math.ceil(sizes.agents / sizes.processes);
@@ -133,17 +154,11 @@ async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promis
       };
       await ask(child, "open", { kind: "open", crew });
     }
-    const turn = (seconds: number): Promise<Shift[]> =>
+    const run = (seconds: number): Promise<Shift[]> =>
       Promise.all(
         children.map((child) => ask(child, "run", { kind: "run", seconds }, (seconds + 60) * 1000) as Promise<Shift>),
       );
-    await turn(sizes.warmSeconds);
-    return {
-      shifts: await turn(sizes.seconds),
-      seconds: sizes.seconds,
-      pids: children.map(({ pid }) => pid ?? 0),
-      end,
-    };
+    return { run, pid: children[0]?.pid, end };
   } catch (thrown) {
     await end();
     throw thrown;
@@ -194,28 +209,28 @@ async function watchLag(store: NatsConnection) {
   };
 }
 
-type Told = Pick<Crowd, "shifts" | "seconds">;
-
-function say(report: Report, sizes: LoadSizes, ours: Told, bare: Told, mostBehind: number): void {
-  const tell = (about: Metric, of: (told: Told) => number): void =>
+function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: Measured): void {
+  const compare = (about: Metric, of: (side: Measured) => number): void =>
     report(benchLine(BENCH, about, [of(ours)], [of(bare)]), about);
-  const all = (told: Told, pick: (shift: Shift) => Spread): Spread => merged(told.shifts.map(pick));
-  const sum = ({ shifts }: Told, of: (shift: Shift) => number): number => shifts.reduce((all, one) => all + of(one), 0);
-  tell(METRICS.sent, (told) => sum(told, ({ posted, written }) => posted + written) / told.seconds);
-  tell(METRICS.shown, (told) => countOf(all(told, ({ shown }) => shown)) / told.seconds);
-  tell(METRICS.least, ({ shifts, seconds }) => Math.min(...shifts.flatMap(({ received }) => received)) / seconds);
+  const all = (side: Measured, pick: (shift: Shift) => Spread): Spread => merged(side.shifts.map(pick));
+  const sum = ({ shifts }: Measured, of: (shift: Shift) => number): number => shifts.reduce((all, one) => all + of(one), 0);
+  compare(METRICS.sent, (side) => sum(side, ({ posted, written }) => posted + written) / side.seconds);
+  compare(METRICS.shown, (side) => countOf(all(side, ({ shown }) => shown)) / side.seconds);
+  compare(METRICS.least, ({ shifts, seconds }) => Math.min(...shifts.flatMap(({ received }) => received)) / seconds);
   for (const [about, share, pick] of [
     [METRICS.receipt50, 0.5, (shift: Shift) => shift.receipt],
     [METRICS.receipt99, 0.99, (shift: Shift) => shift.receipt],
     [METRICS.shown50, 0.5, (shift: Shift) => shift.shown],
     [METRICS.shown99, 0.99, (shift: Shift) => shift.shown],
   ] as const) {
-    tell(about, (told) => shareOf(all(told, pick), share));
+    compare(about, (side) => shareOf(all(side, pick), share));
   }
-  report(benchLine(BENCH, METRICS.lag, [mostBehind]), METRICS.lag);
-  tell(METRICS.failed, (told) => sum(told, ({ failed }) => failed));
+  report(benchLine(BENCH, METRICS.lag, [ours.maxLag]), METRICS.lag);
+  compare(METRICS.failed, (side) => sum(side, ({ failed }) => failed));
   // A session does not show its own posts.
   const readers = sizes.agents / sizes.channels;
-  const owed = sum(ours, ({ posted, written }) => posted * (readers - 1) + written);
-  report(benchLine(BENCH, METRICS.missing, [owed - countOf(all(ours, ({ shown }) => shown))]), METRICS.missing);
+  compare(METRICS.missing, (side) => {
+    const expected = sum(side, ({ posted, written }) => posted * (side === ours ? readers - 1 : readers) + written);
+    return expected - countOf(all(side, ({ shown }) => shown));
+  });
 }

@@ -1,4 +1,4 @@
-/** Memory of a process, as the kernel counts it. */
+/** Memory and CPU time of a process, as the kernel counts it. */
 import { readFileSync } from "node:fs";
 
 export const residentMiB = (pid: number): number => shown(pid, "VmRSS");
@@ -10,4 +10,11 @@ function shown(pid: number, field: string): number {
   const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
   if (kib === undefined) throw new Error(`process ${pid} shows no memory`);
   return Number(kib) / 1024;
+}
+
+/** User and system time, which the kernel reports in ticks of 10 ms. */
+export function cpuTimeMs(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  const [user, system] = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(11);
+  return (Number(user) + Number(system)) * 10;
 }

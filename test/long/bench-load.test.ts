@@ -6,7 +6,7 @@ import { emptySpread, merged, note, shareOf } from "../bench/spread.ts";
 
 const FEW = { agents: 6, channels: 2, processes: 2, posts: 5, seconds: 2, bareSeconds: 2, warmSeconds: 1 };
 
-test("load prints each metric with its baseline, if any", { timeout: 90_000 }, async () => {
+test("load prints each metric with its baseline, if any", { timeout: 180_000 }, async () => {
   const lines: BenchLine[] = [];
   await load((line) => lines.push(line), FEW);
   expect(lines.map(({ bench, metric, unit }) => `${bench} ${metric} ${unit}`.trim())).toEqual([
@@ -24,13 +24,18 @@ test("load prints each metric with its baseline, if any", { timeout: 90_000 }, a
     "load rss_provisioner MiB",
     "load rss_delivery MiB",
     "load rss_agents MiB",
+    "load cpu_broker %",
+    "load cpu_provisioner %",
+    "load cpu_delivery %",
+    "load cpu_agents %",
+    "load receipt_slowdown x",
   ]);
   const of = (metric: string) => lines.find((line) => line.metric === metric);
   expect(of("sent_rate")).toMatchObject({ value: 6, bare: 6, ratio: 1 });
   // Half are posts, read by two of three members and, in the baseline, by the author.
   expect(of("shown_rate")).toMatchObject({ value: 9, bare: 12 });
   expect(of("failed")).toMatchObject({ value: 0 });
-  expect(of("missing")).toMatchObject({ value: 0 });
+  expect(of("missing")).toMatchObject({ value: 0, bare: 0 });
 });
 
 test("percentiles of merged samples are accurate to two percent", () => {
