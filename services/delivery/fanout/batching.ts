@@ -43,7 +43,7 @@ export type CopyBatcherDeps = {
   readonly writer: Writer;
   readonly location: MarkerLocation;
   readonly groups: number;
-  readonly onStored: (row: MarkerRow, copies: number) => void;
+  readonly onStored: (marker: Marker, copies: number) => void;
 };
 
 export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyBatcher {
@@ -61,7 +61,7 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
     let marker: Marker;
     if (messages.length === 0) marker = await writeMarker(writer, location, row, seq);
     else marker = { row, seq: (await writer.effect(commit)).lastSeq };
-    onStored(row, messages.length);
+    onStored(marker, messages.length);
     return marker;
   };
 

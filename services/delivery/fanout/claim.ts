@@ -15,6 +15,7 @@ import { writeMarker } from "./marker.ts";
 import { type View, createView } from "./view.ts";
 import type { GroupWriterOptions } from "./types.ts";
 import { rewindMarker, rewindMemberships } from "./rewind.ts";
+import { readExpiredMarker } from "./saved-marker.ts";
 
 /** `open` is normal fan-out. A `sealed` writer stops at CHAT sequence `upTo`, so that the group count can change. */
 export type WriterMode = { readonly state: "open" | "sealed"; readonly upTo: number };
@@ -33,7 +34,8 @@ export function markerIdentity(
 
 export async function claim(options: GroupWriterOptions, mode: WriterMode, stopping: AbortSignal): Promise<Claimed> {
   const { nc, space, group, groups, writer, onEvent } = options;
-  const found = await findMarker(options, stopping);
+  const current = await findMarker(options, stopping);
+  const found = current.row === undefined ? ((await readExpiredMarker(options)) ?? current) : current;
   // The rewind calls move saved sequences back if a stream has lost its newest messages, as after a power cut.
   const stored = found.row && (await rewindMarker(options, found.row, found.timeMs));
   const view = createView({ nc, space, group, groups, sweptAcl: stored?.acl ?? 0 });

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A new fan-out writer first rewrites the marker by compare-and-set. Any batch of an earlier writer then aborts.
- * 2. The marker has `Nats-TTL: never`, so the stream's age limit cannot remove it.
+ * 2. The marker has `Nats-TTL: never`, so the stream's age limit cannot remove it while the broker runs. For
+ *    restarts, see `saved-marker.ts`.
  */
 import type { BatchMessage } from "../../../shared/broker/storage/batch.ts";
 import type { MarkerLocation } from "../../../shared/broker/storage/markers.ts";

@@ -24,6 +24,7 @@ import { type MembershipDeps, changeMemberships, hasChanges } from "./membership
 import { createRowWriter } from "./member-store.ts";
 import { type PresenceCache, createPresenceCache, mentionTargets } from "./mentions.ts";
 import { readPosts } from "./posts.ts";
+import { type MarkerSaver, createMarkerSaver } from "./saved-marker.ts";
 import { type CopySweepDeps, sweep } from "./sweep.ts";
 import type { View } from "./view.ts";
 import type { GroupWriterOptions } from "./types.ts";
@@ -45,17 +46,20 @@ export function alignGroup(options: GroupWriterOptions, upTo: number, stopping: 
 }
 
 async function write(options: GroupWriterOptions, mode: WriterMode, stopping: AbortSignal): Promise<void> {
-  for (;;) if ((await claimAndWrite(options, mode, stopping)) === "done") return;
+  const saver = createMarkerSaver(options);
+  for (;;) if ((await claimAndWrite(options, mode, saver, stopping)) === "done") return saver.flush();
 }
 
 async function claimAndWrite(
   options: GroupWriterOptions,
   mode: WriterMode,
+  saver: MarkerSaver,
   stopping: AbortSignal,
 ): Promise<"done" | "reclaim"> {
   const { nc, space, writer, wakeSignal, requests, onEvent } = options;
   const serverId = nc.info?.server_id;
   const claimed = await claim(options, mode, stopping);
+  saver.onStored(claimed.marker);
   const { view } = claimed;
   let position = claimed.marker.row.sequence;
   let part = claimed.marker.row.part;
@@ -68,9 +72,10 @@ async function claimAndWrite(
       writer,
       location: options,
       groups: options.groups,
-      onStored: ({ sequence }, count) => {
+      onStored: (marker, count) => {
+        saver.onStored(marker);
         if (count > 0) onEvent({ type: "copies", count });
-        onEvent({ type: "position", position: sequence });
+        onEvent({ type: "position", position: marker.row.sequence });
       },
     },
     claimed.marker,

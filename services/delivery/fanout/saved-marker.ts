@@ -1,0 +1,70 @@
+/**
+ * Saves a second copy of a group's marker in the leases bucket, which has no age limit.
+ *
+ * A starting broker ignores `Nats-TTL: never` and can remove a marker that is older than the delivery age limit.
+ * Without the saved one, the next writer would copy every post since each member joined again.
+ *
+ * Invariants
+ * 1. Only stored markers are saved. A missed or late save can therefore repeat copies but never skip any, so it needs
+ *    no fence and its failure does not stop the writer.
+ * 2. The saved marker is used only if the original has expired. If the stream was lost, so were the copies, and they
+ *    must be written again.
+ */
+import { z } from "zod";
+import { numberIn } from "../../../shared/broker/api.ts";
+import { type StoredMarker, matchesGroupCount } from "../../../shared/broker/storage/markers.ts";
+import { leaderLast } from "../../../shared/broker/storage/reads.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream, leaseKey, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import type { Marker } from "./marker.ts";
+import type { GroupWriterOptions } from "./types.ts";
+
+const SAVE_EVERY_MS = 1000;
+const SavedMarker = z.object({ row: MarkerRow, seq: z.number() });
+
+export type MarkerSaver = {
+  /** Saves this marker, or a later one, within a second. */
+  readonly onStored: (marker: Marker) => void;
+  readonly flush: () => Promise<void>;
+};
+
+export function createMarkerSaver(options: GroupWriterOptions): MarkerSaver {
+  const writer = createWriter({ nc: options.nc });
+  let unsaved: Marker | undefined;
+  let timer: NodeJS.Timeout | undefined;
+  const flush = async (): Promise<void> => {
+    clearTimeout(timer);
+    const marker = unsaved;
+    [unsaved, timer] = [undefined, undefined];
+    if (marker !== undefined) await writer.append(...locationOf(options), encodeJson(marker)).catch(() => undefined);
+  };
+  return {
+    flush,
+    onStored: (marker) => {
+      // A sealed marker cannot be claimed.
+      if (marker.row.state !== undefined) return;
+      unsaved = marker;
+      timer ??= setTimeout(() => void flush(), SAVE_EVERY_MS).unref();
+    },
+  };
+}
+
+/** For a group without a marker: returns the saved one if the age limit removed the original. */
+export async function readExpiredMarker(options: GroupWriterOptions): Promise<StoredMarker | undefined> {
+  const { nc, space, groups } = options;
+  const entry = await leaderLast(nc, ...locationOf(options));
+  const saved = entry && SavedMarker.safeParse(parseJson(entry.data)).data;
+  if (entry === undefined || saved === undefined || !matchesGroupCount(saved.row, groups)) return undefined;
+  const { config, created, firstSeq } = await streamState(nc, spaceNames(space).dlv);
+  const hasExpired = numberIn(config, "max_age") > 0 && Date.parse(created) <= entry.timeMs && firstSeq > saved.seq;
+  return hasExpired ? { row: saved.row, seq: 0, timeMs: entry.timeMs } : undefined;
+}
+
+function locationOf({ space, group }: GroupWriterOptions): readonly [stream: string, subject: string] {
+  const { leases } = spaceNames(space).bucket;
+  return [bucketStream(leases), kvKey(leases, leaseKey("delivery", "marker", group))];
+}
