@@ -22,14 +22,17 @@ export type Directory = {
   readonly inboxes: () => Promise<readonly InboxOwner[]>;
   /** The lifecycle keys of a channel's durable members. */
   readonly members: (channel: string) => Promise<readonly string[]>;
+  /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
+  readonly busyChannels: LRUCache<string, true>;
 };
 
 const PAGE_ROWS = 500;
 const MAX_SCAN_ROWS = 10_000;
-const MIN_CACHED_ROWS = 50;
+export const MIN_CACHED_ROWS = 50;
 const MAX_CACHED_ROWS = 100_000;
 const TTL_PER_ROW_MS = 5;
 const MAX_TTL_MS = 5000;
+const BUSY_CHANNELS = { max: 1024, ttl: 2000 } as const;
 
 export function createDirectory({ store, space, names }: Mediator): Directory {
   // The ACL bucket keeps a delete marker for every retired actor, so it is followed instead of scanned each time.
@@ -45,6 +48,7 @@ export function createDirectory({ store, space, names }: Mediator): Directory {
     return [...owners.values()];
   });
   return {
+    busyChannels: new LRUCache(BUSY_CHANNELS),
     online: cached(async (filter) => {
       const rows: BucketRow[] = [];
       for await (const row of allRows(store, names.bucket.presence, { filter, limit: PAGE_ROWS })) {

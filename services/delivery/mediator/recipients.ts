@@ -28,7 +28,7 @@ import { HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { type InboxOwner, parseInboxOwner } from "../status/pending.ts";
 import { readConfig, readDefaults } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";
-import type { Directory } from "./directory.ts";
+import { type Directory, MIN_CACHED_ROWS } from "./directory.ts";
 
 type Deps = Mediator & { readonly directory: Directory };
 
@@ -58,6 +58,7 @@ async function channelAudience(deps: Deps, sender: string, channel: string): Pro
     const hasPeers = (await directory.online(">")).some(({ id }) => id !== sender);
     return hasPeers ? unknown(AudienceReason.LiveOnly) : { state: "none" };
   }
+  if (directory.busyChannels.has(channel)) return { state: "online" };
   const [config, defaults] = await Promise.all([readConfig(deps, channel), readDefaults(deps)]);
   if (effectiveConfig(config, defaults).deliveryClass === "live") return unknown(AudienceReason.LiveOnly);
   const [peers, inboxes, keys] = await Promise.all([
@@ -71,7 +72,9 @@ async function channelAudience(deps: Deps, sender: string, channel: string): Pro
   // A membership row can outlive its lifecycle or its permission to read.
   const isReader = (inbox: InboxOwner): boolean => idOf(inbox) !== sender && covers(inbox.row.allowSubscribe, channel);
   const isMember = (inbox: InboxOwner): boolean => memberKeys.has(inbox.lifecycle.key) && isReader(inbox);
-  if (inboxes.some((inbox) => isOnline(inbox) && isMember(inbox))) return { state: "online" };
+  const onlineMembers = new Set(inboxes.filter((inbox) => isMember(inbox) && isOnline(inbox)).map(idOf));
+  if (onlineMembers.size > 1 && peers.length >= MIN_CACHED_ROWS) directory.busyChannels.set(channel, true);
+  if (onlineMembers.size > 0) return { state: "online" };
   if (inboxes.some(isMember)) return { state: "offline" };
   // There are no members, but an online actor may be listening through a pattern such as `team.*`, which has no row.
   const mayBeSubscribed = inboxes.some((inbox) => isOnline(inbox) && isReader(inbox));

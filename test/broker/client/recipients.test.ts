@@ -108,6 +108,25 @@ test("a credential without the lookup permission sends normally and reports no e
   expect(old.seenEvents.filter(({ type }) => type === "refused")).toEqual([]);
 });
 
+test("in a large space, a cached channel audience still checks permissions and expires", async () => {
+  const store = await world.space.store();
+  const lookUp = async (sender: TestSession): Promise<Audience> => {
+    const peers = Array.from({ length: 60 }, (_, n) => `${alice.me.principal.owner}.peer_${n}`);
+    const record = (id: string) => ({ card: { id, name: "peer", kind: "agent" }, status: "idle", ts: Date.now() });
+    for (const id of peers) store.publish(`$KV.cotal_presence_main.${id}`, JSON.stringify(record(id)));
+    await poll(async () => (await sender.roster()).length).toBeGreaterThan(peers.length);
+    return sender.audience({ kind: "chat", channel: "busy" });
+  };
+  const open = (actor: string, channel = "busy") => world.sessions.minted({ actor, subscribe: [channel] });
+  const [sender, outsider] = [await open("busy_sender"), await open("busy_outsider", "general")];
+  const members = [await open("busy_one"), await open("busy_two")];
+  for (const member of members) await member.join("busy");
+  await poll(() => lookUp(sender)).toEqual({ state: "online" });
+  expect(await lookUp(outsider)).toEqual({ state: "unknown", reason: "not-permitted" });
+  for (const member of members) await member.drain();
+  await poll(() => lookUp(sender)).toEqual({ state: "offline" });
+});
+
 test("sends succeed while the delivery service is frozen or stopped, and lookups resume afterwards", async () => {
   const sendEachKind = async (name: string): Promise<void> => {
     const to = `${alice.me.principal.owner}.${name}`;
