@@ -60,7 +60,12 @@ const METRICS = {
   lag: { metric: "copies_behind", unit: "posts", note: "the most by which the copies were behind the posts" },
   slowdown: { metric: "receipt_slowdown", unit: "x", aim: "<= 5", note: "p50, against a tenth of the agents" },
   failed: { metric: "failed", unit: "posts", aim: "0" },
-  missing: { metric: "missing", unit: "", aim: "0", note: "undelivered after 3 s; unless both are 0, ignore the ratios" },
+  missing: {
+    metric: "missing",
+    unit: "",
+    aim: "0",
+    note: "undelivered after 3 s; unless both are 0, ignore the ratios",
+  },
 } as const satisfies Record<string, Metric>;
 
 export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promise<void> {
@@ -103,7 +108,12 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     const lag = await watchLag(store);
     await agents.run(sizes.warmSeconds);
     const { broker, provisioner, delivery } = space;
-    const pids = { broker: broker.pid(), provisioner: provisioner.pid(), delivery: delivery?.pid(), agents: agents.pid };
+    const pids = {
+      broker: broker.pid(),
+      provisioner: provisioner.pid(),
+      delivery: delivery?.pid(),
+      agents: agents.pid,
+    };
     const meters = Object.entries(pids).flatMap(([name, pid]) => (pid === undefined ? [] : [startMeter(name, pid)]));
     const shifts = await agents.run(sizes.seconds);
     return { shifts, seconds: sizes.seconds, maxLag: lag.stop(), usage: meters.map((read) => read()) };
@@ -213,7 +223,8 @@ function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: M
   const compare = (about: Metric, of: (side: Measured) => number): void =>
     report(benchLine(BENCH, about, [of(ours)], [of(bare)]), about);
   const all = (side: Measured, pick: (shift: Shift) => Spread): Spread => merged(side.shifts.map(pick));
-  const sum = ({ shifts }: Measured, of: (shift: Shift) => number): number => shifts.reduce((all, one) => all + of(one), 0);
+  const sum = ({ shifts }: Measured, of: (shift: Shift) => number): number =>
+    shifts.reduce((all, one) => all + of(one), 0);
   compare(METRICS.sent, (side) => sum(side, ({ posted, written }) => posted + written) / side.seconds);
   compare(METRICS.shown, (side) => countOf(all(side, ({ shown }) => shown)) / side.seconds);
   compare(METRICS.least, ({ shifts, seconds }) => Math.min(...shifts.flatMap(({ received }) => received)) / seconds);

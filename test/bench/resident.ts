@@ -15,6 +15,9 @@ function shown(pid: number, field: string): number {
 /** User and system time, which the kernel reports in ticks of 10 ms. */
 export function cpuTimeMs(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  const [user, system] = stat.slice(stat.lastIndexOf(")") + 2).split(" ").slice(11);
+  const [user, system] = stat
+    .slice(stat.lastIndexOf(")") + 2)
+    .split(" ")
+    .slice(11);
   return (Number(user) + Number(system)) * 10;
 }
