@@ -147,7 +147,8 @@ export function identityConnectOptions(
 }
 
 function fromCredential(options: IdentityOptions, source: Extract<Credentials, { kind: "static" }>): Identity {
-  const read = (): Credential => ("file" in source ? readCredsFile(source.file) : parseCreds(source.text));
+  let parsed: Credential | undefined;
+  const read = (): Credential => ("file" in source ? readCredsFile(source.file) : (parsed ??= parseCreds(source.text)));
   const { view } = read();
   if (options.space !== undefined && spaceToken(options.space) !== view.space) {
     throw identityMismatchError(
