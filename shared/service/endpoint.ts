@@ -14,6 +14,7 @@ import type { Call } from "../client/rpc/caller.ts";
 import { ProvisionerCommand } from "../grants/commands.ts";
 import { type BuiltinEndpoint, builtinContract } from "../protocol/api/builtin-contracts.ts";
 import { RegisterAnswer } from "../protocol/api/provisioner-shapes.ts";
+import { DESCRIBE } from "../protocol/endpoint/grammar.ts";
 import { EndpointName } from "../protocol/endpoint/names.ts";
 import { createExecutor } from "../serve/actions/executor.ts";
 import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../serve/serve.ts";
@@ -24,6 +25,9 @@ import type { SpaceScope } from "./scope.ts";
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 const BACKOFF = { baseMs: 200, capMs: 10_000 };
+/** Every member may call these. They take no arguments, so a large request is rejected without being parsed. */
+const PUBLIC_COMMANDS: ReadonlySet<string> = new Set([DESCRIBE, ProvisionerCommand.Space]);
+const MAX_PUBLIC_REQUEST_BYTES = 16 * 1024;
 
 export type ServiceEndpoint = { readonly endpoint: BuiltinEndpoint; readonly maxGoals?: number } & Pick<
   ServeOptions,
@@ -43,6 +47,8 @@ export function serveBuiltin(
     space,
     contract: builtinContract(options.endpoint),
     publicDescriptor: true,
+    maxRequestBytes: (command) =>
+      PUBLIC_COMMANDS.has(command) ? MAX_PUBLIC_REQUEST_BYTES : (options.maxRequestBytes?.(command) ?? Infinity),
     concurrency,
     perCaller,
     onServed,
