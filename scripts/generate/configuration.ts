@@ -1,8 +1,8 @@
 /**
  * Generates docs/reference/settings.md: daemon settings, CLI environment variables and the layout of the state directory.
  */
-import { KeyFile, LedgerFile } from "../../shared/trust/daemon-folder.ts";
-import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/trust/daemons.ts";
+import { KeyFile, LedgerFile, REQUESTER_FILE } from "../../shared/trust/daemon-folder.ts";
+import { DAEMONS, DAEMON_NAMES, type DaemonName, hasSigningKeys } from "../../shared/trust/daemons.ts";
 import { loginPath } from "../../cli/auth/login-file.ts";
 import { DEFAULT_PORT, planePaths } from "../../launcher/state-folder.ts";
 import { consoleConfig } from "../../console/server/config.ts";
@@ -24,10 +24,17 @@ export const CONFIGURATION_FILE = "docs/reference/settings.md";
 /** Maps a file name to its description. */
 type FileDocs = Readonly<Record<string, string>>;
 
-const KEY_FILES: FileDocs = {
+const SIGNER_FILES: FileDocs = {
   [KeyFile.FrontSigner]: "Signing key of the front account",
   [KeyFile.StoreSigner]: "Signing key of the store account",
   [KeyFile.OwnerSecret]: "Secret from which owner tokens are derived",
+};
+
+const REQUESTER_FILES: FileDocs = {
+  [REQUESTER_FILE]: "Credential that can only request the daemon's other credentials",
+};
+
+const KEY_FILES: FileDocs = {
   [KeyFile.Uid]: "The daemon's lifecycle UID",
   [KeyFile.Space]: "The space's accounts",
 };
@@ -37,7 +44,7 @@ const LEDGER_FILES: FileDocs = {
   [LedgerFile.Issued]: "Credentials minted by the trust program, if this daemon is the space's ledger writer",
 };
 
-/** Each daemon's settings, and its files other than `KEY_FILES`. */
+/** Each daemon's settings, and its files other than the common ones above. */
 const DAEMON_DOCS: Record<DaemonName, { config: Pick<Config<unknown>, "settings">; files?: FileDocs }> = {
   provisioner: {
     config: provisionerConfig,
@@ -166,9 +173,11 @@ function stateRows(): string[][] {
     [trust.systemJwt, "The system account's JWT", "trust program, broker"],
     [trust.spaceTrust(space), "Identity keys of the space's three accounts, and its revocation list", "trust program"],
     ...DAEMON_NAMES.flatMap((name) =>
-      Object.entries({ ...KEY_FILES, ...DAEMON_DOCS[name].files }).map(
-        ([file, contents]) => [`${trust.keys(name, space)}/${file}`, contents, DAEMONS[name].title] as const,
-      ),
+      Object.entries({
+        ...(hasSigningKeys(name) ? SIGNER_FILES : REQUESTER_FILES),
+        ...KEY_FILES,
+        ...DAEMON_DOCS[name].files,
+      }).map(([file, contents]) => [`${trust.keys(name, space)}/${file}`, contents, DAEMONS[name].title] as const),
     ),
     [trust.sentinel(space), "Sentinel JWT, which clients present with a bearer token; not secret", "command line"],
     [trust.operatorCreds(space), "The operator's credential", "command line"],

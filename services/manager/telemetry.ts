@@ -13,31 +13,38 @@ export type Telemetry = {
 };
 
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
-  const { gauge, counter, histogram, prefix } = metrics;
-  const [bySpace, byState] = [["space"], ["space", "state"]] as const;
-  const running = gauge({ name: `${prefix}hosted_agents`, help: "Agents on this manager.", labels: byState });
-  const slots = gauge({ name: `${prefix}free_slots`, help: "How many more agents fit.", labels: bySpace });
-  const crashes = counter({ name: `${prefix}agent_crashes_total`, help: "Unexpected agent exits.", labels: bySpace });
-  const ends = counter({
+  const { prefix } = metrics;
+  const running = metrics.gauge({
+    name: `${prefix}hosted_agents`,
+    help: "Agents on this manager.",
+    labels: ["space", "state"],
+  });
+  const slots = metrics.gauge({ name: `${prefix}free_slots`, help: "How many more agents fit.", labels: ["space"] });
+  const crashes = metrics.counter({
+    name: `${prefix}agent_crashes_total`,
+    help: "Unexpected agent exits.",
+    labels: ["space"],
+  });
+  const ends = metrics.counter({
     name: `${prefix}agents_ended_total`,
     help: "Retired agents, by final state.",
-    labels: byState,
+    labels: ["space", "state"],
   });
-  const spawns = histogram({
+  const spawns = metrics.histogram({
     name: `${prefix}spawn_seconds`,
     help: "Time from a spawn until the agent is ready.",
-    labels: bySpace,
+    labels: ["space"],
     buckets: [0.25, 0.5, 1, 2, 5, 10, 30, 120],
   });
-  const detaches = counter({
+  const detaches = metrics.counter({
     name: `${prefix}attach_sessions_total`,
     help: "Ended attach sessions, by reason.",
     labels: ["space", "reason"],
   });
-  const dropped = counter({
+  const dropped = metrics.counter({
     name: `${prefix}attach_dropped_bytes_total`,
     help: "Terminal output that slow viewers missed.",
-    labels: bySpace,
+    labels: ["space"],
   });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
