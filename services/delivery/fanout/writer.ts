@@ -11,7 +11,6 @@
  *    depend on the backlog.
  * 4. A writer stops if the group count changes, or its marker is sealed in preparation for that (`regroup.ts`).
  */
-import { pause } from "../../../shared/async/wait.ts";
 import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/reads.ts";
 import { CopyKind } from "../../../shared/protocol/base/headers.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
@@ -34,11 +33,6 @@ import type { GroupWriterOptions } from "./types.ts";
 const MARK_EVERY = 5000;
 /** How long without posts counts as idle. */
 const QUIET_MS = 100;
-/**
- * The time between reads while posts keep arriving several at a time. The broker creates and deletes files for each
- * batch, so a few large batches cost far less than many small ones.
- */
-const BUSY_INTERVAL_MS = 100;
 const MAX_CACHED_CHANNELS = 10_000;
 
 /** Runs until stopped. Rejects if another writer takes over or the broker is unreachable. */
@@ -197,7 +191,6 @@ async function claimAndWrite(
   let lastPostAt = Number.NEGATIVE_INFINITY;
   const posts = readPosts(nc, space, position, mode.upTo);
   while (!stopping.aborted) {
-    const startedAt = performance.now();
     // `admitAfter` holds back join and leave requests until `view` is refreshed, so they see current permissions.
     const [page] = await Promise.all([posts.next(), requests.admitAfter(view.refresh)]);
     if (nc.info?.server_id !== serverId) {
@@ -214,9 +207,6 @@ async function claimAndWrite(
     await deliverPage(page);
     if (page.length > 0) {
       lastPostAt = performance.now();
-      const remainingMs = startedAt + BUSY_INTERVAL_MS - lastPostAt;
-      const canWait = page.length > 1 && !posts.hasBacklog() && !hasChanges(membershipDeps);
-      if (canWait && remainingMs > 0) await pause(remainingMs, stopping);
       continue;
     }
     await batching.stored();

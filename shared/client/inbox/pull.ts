@@ -8,8 +8,8 @@
  * 2. Outstanding pulls never exceed the reader's free capacity.
  * 3. Pulls are short-lived, and few unless there is a backlog, because each can lose a message when the connection
  *    drops.
- * 4. While the durable yields only duplicates, such as copies of posts already received live, it is read in rounds
- *    with pauses between them (`duplicate-backoff.ts`).
+ * 4. While the durable yields only duplicates, such as copies of posts already received live, it is read once a second.
+ *    The broker writes a changed durable to disk every 100 ms, which with many members took half of its CPU time.
  * 5. Only a response from the durable proves that it is empty (§8). Persistent no-responders replies, or two unanswered
  *    pulls while the broker answers pings, set the state to `missing`. Pulling continues, so the state recovers.
  * 6. Each connection uses new reply subjects. A disconnect destroys the import's reply mappings but not the waiting
@@ -19,7 +19,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { statusOf } from "../headers.ts";
-import { createDuplicateBackoff } from "./duplicate-backoff.ts";
 
 export type PullState = "unknown" | "ok" | "missing";
 
@@ -66,6 +65,8 @@ const RETRY_MS = 250;
 /** No-responders replies must persist this long, because a leader change also causes them. */
 const MISSING_AFTER_MS = 1500;
 const TICK_MS = 250;
+/** Just under a second, so that pulling resumes on the fourth timer tick. */
+const THROTTLE_MS = 4 * TICK_MS - 50;
 const STOP_MARGIN_MS = 100;
 const STOP_POLL_MS = 10;
 
@@ -73,7 +74,6 @@ export function createPullLoop(options: PullOptions): PullLoop {
   const { nc, now } = options;
   /** Response deadlines by pull number, oldest first. */
   const outstanding = new Map<number, number>();
-  const backoff = createDuplicateBackoff(now);
   let pullNumber = 0;
   let window = 1;
   let state: PullState = "unknown";
@@ -100,7 +100,6 @@ export function createPullLoop(options: PullOptions): PullLoop {
     subscription = undefined;
     generation += 1;
     outstanding.clear();
-    backoff.reset();
   };
 
   const setState = (next: PullState): void => {
@@ -125,11 +124,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
   /** After a duplicate: fetches the remaining backlog at once, then pauses (invariant 4). */
   const throttle = (backlog: number): void => {
     window = Math.max(1, Math.min(options.maxOutstanding, backlog));
-    const pauseMs = backoff.onDuplicate(backlog);
-    if (pauseMs !== undefined) pausedUntil = now() + pauseMs;
+    if (backlog === 0) pausedUntil = now() + THROTTLE_MS;
   };
   const growWindow = (): void => {
-    backoff.reset();
     if (window < STEADY_WINDOW || options.hasBacklog()) window = Math.min(options.maxOutstanding, window * 2);
   };
 

@@ -5,7 +5,6 @@
  */
 import { digestOf } from "../../protocol/base/canonical.ts";
 import type { Delivery } from "../../protocol/chat/message.ts";
-import { type Fingerprint, FingerprintSet, fingerprintOf } from "./fingerprints.ts";
 
 /** The set retains between one and two times this many keys. */
 const GENERATION_SIZE = 16_384;
@@ -20,25 +19,25 @@ export type Seen = {
 
 /** Uses two generations instead of an LRU list, which measured four times slower. */
 export function createSeen(generationSize = GENERATION_SIZE): Seen {
-  let young = new FingerprintSet();
-  let old = new FingerprintSet();
-  const add = (fingerprint: Fingerprint): void => {
-    young.add(fingerprint);
+  let young = new Set<string>();
+  let old = new Set<string>();
+  const add = (key: string): void => {
+    young.add(key);
     if (young.size < generationSize) return;
     old = young;
-    young = new FingerprintSet();
+    young = new Set();
   };
   return {
     has: (key) => {
-      const fingerprint = fingerprintOf(key);
-      if (young.has(fingerprint)) return true;
-      if (!old.has(fingerprint)) return false;
-      add(fingerprint);
+      if (young.has(key)) return true;
+      if (!old.has(key)) return false;
+      add(key);
       return true;
     },
-    add: (key) => add(fingerprintOf(key)),
+    add,
     forget: (key) => {
-      for (const generation of [young, old]) generation.delete(fingerprintOf(key));
+      young.delete(key);
+      old.delete(key);
     },
   };
 }
