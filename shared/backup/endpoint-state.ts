@@ -3,44 +3,32 @@
  * every waiting checkpoint again when it starts.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type StoredEntry, isKvTombstone } from "../broker/storage/reads.ts";
-import { streamState } from "../broker/streams/ensure.ts";
+import type { StoredEntry } from "../broker/storage/reads.ts";
 import { kvKeyOf } from "../protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../protocol/base/names.ts";
-import { parseRecordKey } from "../protocol/ledger/record-kinds.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import { RECORD_KINDS } from "../protocol/ledger/record-kinds.ts";
 import { isCustomRecordKey } from "../protocol/records/endpoint-records.ts";
-import { retryWhileLeaderless, storedMessages } from "./messages.ts";
-
-/** Each pass reads only what was written during the previous one. */
-const MAX_PASSES = 20;
+import { currentRows } from "./rows.ts";
 
 /** Launch records are left out, because no spawn continues after a restore. */
-const MANAGER_KINDS: readonly unknown[] = ["epname", "personas"];
+const MANAGER_KINDS: readonly string[] = ["epname", "personas"];
 
-const isEndpointState = (key: string): boolean =>
-  isCustomRecordKey(key) ||
-  MANAGER_KINDS.includes(parseRecordKey(key)?.kind) ||
-  parseRecordKey(key)?.writer === "state-writer";
+const STATE_KINDS = Object.entries(RECORD_KINDS)
+  .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")
+  .map(([name]) => name);
 
-/** Yields each row once. An update moves a row to the end of the stream, so the scan follows the end as it grows. */
+/** In the order of saving: answers follow the checkpoints that refer to them. */
+const KINDS = [...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];
+
 export async function* endpointStateRows(nc: NatsConnection, space: string): AsyncGenerator<StoredEntry> {
   const { records } = spaceNames(space).bucket;
-  const stream = bucketStream(records);
-  const seen = new Set<string>();
-  for (let pass = 0, readUpTo = 0; pass < MAX_PASSES; pass += 1) {
-    const { lastSeq } = await retryWhileLeaderless(() => streamState(nc, stream));
-    if (lastSeq <= readUpTo) return;
-    for await (const entry of storedMessages(nc, stream, readUpTo + 1, lastSeq)) {
-      const key = kvKeyOf(records, entry.subject) ?? "";
-      if (!isEndpointState(key) || seen.has(key) || isKvTombstone(entry.headers)) continue;
-      seen.add(key);
-      yield entry;
-    }
-    readUpTo = lastSeq;
+  for (const kind of KINDS) yield* currentRows(nc, records, `${kind}.>`);
+  for await (const entry of currentRows(nc, records, "*.record.>")) {
+    if (isCustomRecordKey(kvKeyOf(records, entry.subject) ?? "")) yield entry;
   }
 }
 
 /** A restore assigns new revisions, so a status can no longer name the spec that it observed. */
-export function restoredRow(key: string, value: object): object {
-  return isEndpointState(key) && "observedSpecRevision" in value ? { ...value, observedSpecRevision: 0 } : value;
+export function restoredRow(value: object): object {
+  return "observedSpecRevision" in value ? { ...value, observedSpecRevision: 0 } : value;
 }

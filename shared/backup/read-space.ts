@@ -16,7 +16,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { type ConsumerState, consumersOf } from "../broker/consumers/list.ts";
 import { numberIn } from "../broker/api.ts";
 import { streamState } from "../broker/streams/ensure.ts";
-import { isKvTombstone, leaderLast } from "../broker/storage/reads.ts";
+import { leaderLast } from "../broker/storage/reads.ts";
 import { kvKey } from "../protocol/base/broker-subjects.ts";
 import { ErrorCode, notExecuted } from "../protocol/base/errors.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
@@ -37,7 +37,6 @@ import {
   type Manifest,
   type MarkerLine,
   OWNER_SECRET,
-  type Part,
   ROWS,
   type Rows,
   type Store,
@@ -49,6 +48,7 @@ import { GOALS, goalLines } from "./goals.ts";
 import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
+import { currentRows } from "./rows.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
 import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
 
@@ -62,9 +62,14 @@ export type BackupOptions = {
   readonly onPart?: (part: string, lines: number) => void;
 };
 
-/** Key prefixes to back up from the `auth` and `records` buckets. Credentials, sessions and evidence are omitted. */
-const AUTH_KEY_PREFIXES: ReadonlySet<string> = new Set(["actor", "gate"]);
-const RECORDS_KEY_PREFIXES: ReadonlySet<string> = new Set(["uid", "lifecycle", "frontier"]);
+/**
+ * Keys to back up from the ledger. Credentials, sessions and evidence are omitted. In this order, no saved frontier
+ * belongs to a head that is saved as active, and every saved head has its UID row.
+ */
+const LEDGER_FILTERS: Partial<Record<Rows, readonly string[]>> = {
+  auth: ["actor.>", "gate.>"],
+  records: ["frontier.>", "lifecycle.>", "uid.>"],
+};
 
 export async function backUp(options: BackupOptions): Promise<Manifest> {
   const { nc, space, folder, now, onPart } = options;
@@ -177,16 +182,8 @@ function markerSubjectMatcher(space: string): (subject: string) => boolean {
 }
 
 async function* rowLines(nc: NatsConnection, space: string, part: Rows): AsyncGenerator<Line> {
-  const stream = partStream(spaceNames(space), part);
-  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, stream));
-  for await (const entry of storedMessages(nc, stream, Math.max(1, firstSeq), lastSeq)) {
-    // `isKvTombstone` detects KV delete markers, which are unrelated to fan-out markers.
-    if (!isKvTombstone(entry.headers) && isBackedUp(part, entry.subject)) yield lineOf(entry);
+  for (const filter of LEDGER_FILTERS[part] ?? [">"]) {
+    for await (const entry of currentRows(nc, spaceNames(space).bucket[part], filter)) yield lineOf(entry);
   }
   if (part === "records") for await (const entry of endpointStateRows(nc, space)) yield lineOf(entry);
-}
-
-function isBackedUp(part: Part, subject: string): boolean {
-  const prefixes = part === "auth" ? AUTH_KEY_PREFIXES : part === "records" ? RECORDS_KEY_PREFIXES : undefined;
-  return prefixes === undefined || prefixes.has(subject.split(".")[2] ?? "");
 }
