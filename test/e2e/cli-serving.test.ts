@@ -1,9 +1,13 @@
 /** `cotal serving` in a space with sign-in: commands, revocation, restarts, and backup and restore. */
+import { execFile } from "node:child_process";
+import { generateKeyPairSync } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Host } from "../../shared/endpoint/index.ts";
+import { ServingClient } from "../../shared/serving/index.ts";
 import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/plane.ts";
@@ -59,6 +63,29 @@ test("S.15 sends, reads and cancels, and logs no payload", async () => {
   expect(readFileSync(join(plane.state, "logs", "serving.log"), "utf8")).not.toMatch(
     /private|70726976617465|stuck|[0-9a-f]{128}/,
   );
+});
+
+test("the shell client completes a command once and reads its result", async () => {
+  await enrol("shell");
+  const script = join(import.meta.dirname, "../../examples/serving-client.sh");
+  const options = { cwd: folder, env: { PATH: process.env["PATH"] } };
+  const send = (text: string) =>
+    promisify(execFile)("bash", [script, "shell.json", "shell.pem", "4711", text], options);
+  const payload = String.raw`100% "é" \n`;
+  for (const _ of [1, 2]) expect((await send(payload)).stdout).toBe(`done ${payload}\n`);
+  await expect(send("other")).rejects.toThrow("another payload");
+  rmSync(join(folder, "shell.json.4711.request"));
+  await expect(send("other")).rejects.toThrow("operation_conflict");
+  expect(handled.filter((text) => text === payload)).toHaveLength(1);
+}, 180_000);
+
+test("using the wrong key does not replace a saved request that was admitted", async () => {
+  const journal = join(folder, "journal");
+  await new ServingClient({ ...(await enrolCaller(plane, "rekeyed", folder)), journal }).send(1, "a");
+  const options = { ...(await enrolCaller(plane, "rekeyed", folder)), journal };
+  const mistaken = new ServingClient({ ...options, key: generateKeyPairSync("ed25519").privateKey });
+  await expect(mistaken.send(1, "a")).rejects.toMatchObject({ reason: "bad_signature" });
+  expect(await new ServingClient(options).send(1, "a")).toMatchObject({ stage: "completed" });
 });
 
 test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results", async () => {
