@@ -25,6 +25,7 @@ import {
   createCheckpoint,
   extendCheckpoint,
   findCheckpoint,
+  isDamaged,
   loadCheckpoint,
   presentCheckpoint,
   readSpec,
@@ -134,18 +135,23 @@ async function listApprovals(
   const [mayAnswer, entries] = await Promise.all([approvalFilter(context, by), context.waiting.refresh()]);
   const unread = entries.filter(({ approvers }) => approvers === undefined);
   await mapConcurrent(unread, READ_CONCURRENCY, async (entry) => {
-    const { approval } = (await readSpec(context, entry)).value;
+    const approval = (await readSpec(context, entry).catch(skipDamaged))?.value.approval;
     entry.approvers = approval === undefined ? null : { owner: approval.owner, approver: approval.approver };
   });
   const checkpoints: Checkpoint[] = [];
   let bytes = 0;
   for (const entry of entries) {
     if (entry.revision <= cursor || !entry.approvers || !mayAnswer(entry.approvers)) continue;
-    const stored = await findCheckpoint(context, entry);
+    const stored = await findCheckpoint(context, entry).catch(skipDamaged);
     if (stored?.status.state !== "waiting" || stored.status.deadline <= context.now()) continue;
     checkpoints.push(await presentCheckpoint(context, stored));
     bytes += encodeJson(stored).length;
     if (bytes > PAGE_BYTES) return { checkpoints, cursor: entry.revision };
   }
   return { checkpoints };
+}
+
+/** One damaged checkpoint must not hide everyone's approvals. The reconciler reports it. */
+function skipDamaged(thrown: unknown): undefined {
+  if (!isDamaged(thrown)) throw thrown;
 }

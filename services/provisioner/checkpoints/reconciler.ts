@@ -4,8 +4,7 @@
  * Each pass schedules the waiting checkpoints that it has not seen before and expires those whose timer is overdue.
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type CheckpointStore, findCheckpoint, settle } from "./store.ts";
+import { type CheckpointStore, findCheckpoint, isDamaged, settle } from "./store.ts";
 import type { TimerHooks } from "./telemetry.ts";
 import { arm, disarm } from "./timers.ts";
 import type { WaitingEntry, WaitingList } from "./waiting.ts";
@@ -35,8 +34,7 @@ export async function reconcile(context: CheckpointStore, waiting: WaitingList, 
   await mapConcurrent(suspects, CONCURRENCY, (entry) =>
     repair(entry).catch((thrown: unknown) => {
       // An outage ends the pass, but one damaged checkpoint must not block the others.
-      const { code } = toCotalError(thrown);
-      if (code !== ErrorCode.FailedPrecondition && code !== ErrorCode.NotFound) throw thrown;
+      if (!isDamaged(thrown)) throw thrown;
       hooks.onFault(thrown);
     }),
   );

@@ -6,7 +6,7 @@
  * 2. Creating the settlement fact decides the outcome, so exactly one resume, expiry or cancellation wins.
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
-import { isConflict } from "../../../shared/broker/errors.ts";
+import { isCode, isConflict } from "../../../shared/broker/errors.ts";
 import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
 import { leaderLast } from "../../../shared/broker/storage/leader.ts";
 import { type TypedRow, readTyped } from "../../../shared/broker/storage/typed-rows.ts";
@@ -163,6 +163,10 @@ export function noLongerWaiting({ status: { state, deadline } }: StoredCheckpoin
   if (state === "cancelled") return notExecuted(ErrorCode.Conflict, "the checkpoint was cancelled");
   return notExecuted(ErrorCode.Expired, `the checkpoint expired at ${new Date(deadline).toISOString()}`);
 }
+
+/** Whether reading a listed checkpoint failed because one of its rows is unreadable or missing. */
+export const isDamaged = (thrown: unknown): boolean =>
+  isCode(thrown, ErrorCode.FailedPrecondition) || isCode(thrown, ErrorCode.NotFound);
 
 function notFound({ endpoint, token }: CheckpointRef): CotalError {
   return notExecuted(ErrorCode.NotFound, `the endpoint ${endpoint} has no checkpoint ${token}`);

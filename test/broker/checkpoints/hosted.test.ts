@@ -5,6 +5,7 @@ import { createCheckpoints } from "../../../shared/client/checkpoints/checkpoint
 import { type Session, approvalId, approvalsOf } from "../../../shared/client/index.ts";
 import { type Checkpoints, type Host, handlersOf, hostEndpoint } from "../../../shared/endpoint/index.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 import { timerSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { CLOCK, ENDPOINT, clockService } from "../../support/clock-endpoint.ts";
 import { failure } from "../../support/refusal.ts";
@@ -138,3 +139,10 @@ test("a wait survives a provisioner restart, and aborting another wait does not 
   await approvalsOf(alice).approve(approvalId(asked));
   expect((await kept).state).toBe("resumed");
 }, 60_000);
+
+test("a damaged checkpoint does not hide other approvals", async () => {
+  for (const token of ["damaged", "intact"]) await checkpoints.create({ token, deadline, approval: question() });
+  const key = recordKey("cp", { endpoint: ENDPOINT, token: "damaged" }, "spec");
+  await (await space.store()).request(`$KV.cotal_records_main.${key}`, "{", { timeout: 20_000 });
+  expect((await listed(alice)).at(-1)).toBe("intact");
+});
