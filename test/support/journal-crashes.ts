@@ -1,15 +1,21 @@
 /** Crashes the canonicalizer and goal writer around each of their writes, and checks the stored facts after recovery. */
 import { expect } from "vitest";
 import { waitAtMost } from "../../shared/async/wait.ts";
-import { directPage } from "../../shared/broker/storage/reads.ts";
+import { directPage, leaderLast } from "../../shared/broker/storage/reads.ts";
 import { readJson } from "../../shared/broker/storage/json-rows.ts";
 import type { WriteCrashPoint } from "../../shared/broker/storage/write.ts";
 import type { CotalError } from "../../shared/protocol/base/errors.ts";
 import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { bindSubject, decisionSubject, resultSubject } from "../../shared/protocol/journal/subjects.ts";
+import {
+  bindSubject,
+  decisionSubject,
+  effectSubject,
+  factSubject,
+  resultSubject,
+} from "../../shared/protocol/journal/subjects.ts";
 import { obligationKey } from "../../shared/protocol/ledger/obligation-rows.ts";
 import { recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
-import { aborted, jobsEndpoint, refOf } from "./jobs-endpoint.ts";
+import { aborted, jobsEndpoint, rawSubmission, refOf } from "./jobs-endpoint.ts";
 import { expectSettled, runJournal } from "./journal-rig.ts";
 import type { TestSpace } from "./space.ts";
 import { until } from "./until.ts";
@@ -17,8 +23,14 @@ import { until } from "./until.ts";
 /** Starts a journal that crashes at the given write. `crashed` resolves once it has gone. */
 export type StartCrashing = (crashAt: WriteCrashPoint) => Promise<{ readonly crashed: Promise<unknown> }>;
 
-/** Obligation, binding, decision, obligation and status; then `cancelling` if asked; then result, status, obligation. */
-const WRITES = { succeeded: [1, 2, 3, 4, 5, 6, 7, 8], cancelled: [6, 7, 8, 9] };
+const WRITES = {
+  // Obligation, binding, decision, obligation and status; then `cancelling` if asked; then result, status, obligation.
+  succeeded: [1, 2, 3, 4, 5, 6, 7, 8],
+  cancelled: [6, 7, 8, 9],
+  // The effect fact, which follows the decision on a command that is not an action.
+  effect: [2],
+  quarantined: [1],
+};
 
 /** Stops the space's provisioner. */
 export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashing: StartCrashing): Promise<void> {
@@ -32,7 +44,28 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
   const target = { mode: "owner", ...erin.me.principal, lifecycleUid: erin.me.uid } as const;
   const { epf, bucket } = spaceNames("main");
 
+  const expectOneFact = async (filter: string): Promise<void> =>
+    expect((await directPage(store, epf, { filter, batch: 9 })).messages).toHaveLength(1);
+
+  const runEffect = async (id: string): Promise<void> => {
+    await (await erin.submit(endpoint, "log", { text: "" }, { id, deadlineMs: 60_000 })).result();
+    await expectSettled(store, endpoint);
+    await expectOneFact(effectSubject("main", refOf(erin.minted, endpoint, id)));
+    expect(runs).toContain(id);
+  };
+
+  const runMalformed = async (id: string): Promise<void> => {
+    const { subject } = rawSubmission(refOf(erin.minted, endpoint, id));
+    const { seq } = (await store.request(subject, "{", { timeout: 20_000 })).json<{ seq: number }>();
+    const fact = factSubject("main", endpoint, { family: "quar", sourceSeq: seq });
+    await until("it is quarantined", async () => (await leaderLast(store, epf, fact)) !== undefined, 60_000);
+    await expectSettled(store, endpoint);
+    await expectOneFact(fact);
+  };
+
   const run = async (id: string, state: string): Promise<void> => {
+    if (state === "effect") return runEffect(id);
+    if (state === "quarantined") return runMalformed(id);
     const goal = await erin.submit(endpoint, "inspect", { text: state }, { id, target, deadlineMs: 60_000 });
     await until("it has started", () => runs.includes(id));
     // A caller repeats a cancellation that was not answered.
@@ -46,7 +79,7 @@ export async function expectRecoveryFromEveryCrash(space: TestSpace, startCrashi
     await expect.poll(() => row(obligation), { timeout: 40_000 }).toMatchObject({ state: "terminal" });
     expect(await row(recordKey("goal", ref, "status"))).toMatchObject({ state });
     for (const subjectOf of [bindSubject, decisionSubject, resultSubject]) {
-      expect((await directPage(store, epf, { filter: subjectOf("main", ref), batch: 9 })).messages).toHaveLength(1);
+      await expectOneFact(subjectOf("main", ref));
     }
     await expectSettled(store, endpoint);
   };
