@@ -91,9 +91,18 @@ export function createWriter({ nc, crashAt }: WriterOptions): Writer {
     return result;
   };
 
+  // nats.js validates each header as it is set, so creates without extra headers share one block per stream.
+  const createBlocks = new Map<string, MsgHdrs>();
+  const createHeaders = (stream: string, options?: WriteOptions): MsgHdrs => {
+    if (options?.headers !== undefined) return casHeaders(stream, 0, options);
+    const block = createBlocks.get(stream) ?? casHeaders(stream, 0);
+    createBlocks.set(stream, block);
+    return block;
+  };
+
   return {
     create: (stream, subject, data, options) =>
-      effect(async () => (await publish(nc, stream, subject, data, casHeaders(0, options), options)).seq),
+      effect(async () => (await publish(nc, stream, subject, data, createHeaders(stream, options), options)).seq),
     cas: (stream, subject, data, expectedSeq, options) => {
       if (!Number.isSafeInteger(expectedSeq) || expectedSeq < 1) {
         return Promise.reject(
@@ -101,12 +110,12 @@ export function createWriter({ nc, crashAt }: WriterOptions): Writer {
         );
       }
       return effect(
-        async () => (await publish(nc, stream, subject, data, casHeaders(expectedSeq, options), options)).seq,
+        async () => (await publish(nc, stream, subject, data, casHeaders(stream, expectedSeq, options), options)).seq,
       );
     },
     append: (stream, subject, data, options) =>
       effect(() => {
-        const block = baseHeaders(options);
+        const block = baseHeaders(stream, options);
         if (options?.msgId !== undefined) block.set(Header.MsgId, options.msgId);
         return publish(nc, stream, subject, data, block, options);
       }),
@@ -115,14 +124,15 @@ export function createWriter({ nc, crashAt }: WriterOptions): Writer {
   };
 }
 
-function baseHeaders(options?: WriteOptions): MsgHdrs {
+function baseHeaders(stream: string, options?: WriteOptions): MsgHdrs {
   const block = headers();
   for (const [name, value] of Object.entries(options?.headers ?? {})) block.set(name, value);
+  block.set(Header.ExpectedStream, stream);
   return block;
 }
 
-function casHeaders(seq: number, options?: WriteOptions): MsgHdrs {
-  const block = baseHeaders(options);
+function casHeaders(stream: string, seq: number, options?: WriteOptions): MsgHdrs {
+  const block = baseHeaders(stream, options);
   block.set(Header.ExpectedLastSubjectSequence, String(seq));
   return block;
 }
@@ -136,7 +146,6 @@ async function publish(
   options?: WriteOptions,
 ): Promise<{ readonly seq: number; readonly duplicate: boolean }> {
   const action = `write to ${stream}`;
-  block.set(Header.ExpectedStream, stream);
   let response: Uint8Array;
   try {
     const timeoutMs = options?.timeoutMs ?? WRITE_TIMEOUT_MS;

@@ -17,8 +17,7 @@ export function fingerprintOf(address: Address, body: Readonly<Record<string, un
   const { op, target, auth, args, goalId, id } = body;
   const { inputDigest, outputDigest } = isObject(op) ? op : {};
   const { owner, actor, lifecycleUid, mappingRevision } = isObject(target) ? target : {};
-  const text = canonicalize({
-    args,
+  const others = canonicalText({
     authDigest: typeof auth === "string" ? digestOf(auth) : undefined,
     authz: address.target?.mode,
     caller: { id: dotForm(address), lifecycleUid: address.uid },
@@ -29,7 +28,22 @@ export function fingerprintOf(address: Address, body: Readonly<Record<string, un
     id,
     inputDigest,
     outputDigest,
-    target: isObject(target) ? { owner, actor, lifecycleUid, mappingRevision } : undefined,
+    target: isObject(target) ? { actor, lifecycleUid, mappingRevision, owner } : undefined,
   });
-  return digestOf(text ?? "");
+  // `args` sorts first. It is written separately, because only its names are usually out of order.
+  return digestOf(args === undefined ? others : `{"args":${canonicalText(args)},${others.slice(1)}`);
+}
+
+/** For I-JSON whose names are in order, `JSON.stringify` gives the canonical form and is faster. */
+const canonicalText = (value: unknown): string =>
+  hasSortedNames(value) ? JSON.stringify(value) : (canonicalize(value) ?? "");
+
+function hasSortedNames(value: unknown): boolean {
+  if (!isObject(value)) return !Array.isArray(value) || value.every(hasSortedNames);
+  let previous = "";
+  for (const name in value) {
+    if (name < previous || !hasSortedNames(value[name])) return false;
+    previous = name;
+  }
+  return true;
 }

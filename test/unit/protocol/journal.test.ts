@@ -1,7 +1,7 @@
 /** Parsing and fingerprinting submissions, and the states of a goal. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { canonicalDigest, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { badRequest } from "../../../shared/protocol/base/errors.ts";
 import { DEFAULT_CEILING } from "../../../shared/protocol/contract/declare.ts";
 import { factError } from "../../../shared/protocol/journal/facts.ts";
@@ -56,6 +56,16 @@ test("W134.05 a fingerprint covers exactly the fields that determine the effect"
       `{"args":{"a":null,"b":1,"toJSON":2},"authDigest":"${digestOf("t")}","authz":"owner",${caller},"class":"journal",${command},` +
         '"goalId":"g","id":"x","inputDigest":"i","outputDigest":"o","target":{"actor":"a","lifecycleUid":"u","owner":"o"}}',
     ),
+  );
+});
+
+test("a fingerprint is the canonical digest for any values and any order of names", () => {
+  const fields = { caller: { id: "local.alice", lifecycleUid: uid }, command: "run", endpoint: address.endpoint };
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.jsonValue(), (args, goalId) => {
+      expect(fingerprintOf(address, { args, goalId })).toBe(canonicalDigest({ ...fields, args, goalId }));
+    }),
+    { seed: 1, examples: [[{ 9: 0, 10: 0 }, [{ b: -0, a: 1e-7 }]]] },
   );
 });
 
