@@ -1,12 +1,13 @@
 /** Submits to any endpoint by its published contract, which comes from the registry if no instance is running. */
 import { isCode } from "../../broker/errors.ts";
-import { ErrorCode } from "../../protocol/base/errors.ts";
+import { ErrorCode, Outcome, toCotalError } from "../../protocol/base/errors.ts";
 import { type FetchArtifact, documentClosure } from "../../protocol/contract/closure.ts";
 import { contractDocument } from "../../protocol/contract/contract.ts";
 import { fetchCluster } from "../../protocol/contract/resolve.ts";
 import { createValidators } from "../../protocol/contract/validators.ts";
 import { DESCRIBE } from "../../protocol/endpoint/names.ts";
 import { createArtifacts } from "../rpc/artifacts.ts";
+import { builtinDigests } from "../rpc/builtin-digests.ts";
 import type { Call } from "../rpc/caller.ts";
 import { checkArgs } from "../rpc/payloads.ts";
 import { readEndpoints } from "../rpc/registry.ts";
@@ -23,15 +24,16 @@ export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
     ...options,
     // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
     resolve: (endpoint, command, ...rest) =>
-      builtinAction(endpoint, command).catch(() =>
-        (resolver ??= createActionResolver(call)).resolve(endpoint, command, ...rest),
-      ),
+      builtinDigests(endpoint, command) === undefined
+        ? (resolver ??= createActionResolver(call)).resolve(endpoint, command, ...rest)
+        : builtinAction(endpoint, command),
   });
   return {
     ...goals,
     submit: (endpoint, command, args, submitOptions) =>
       goals.submit(endpoint, command, args, submitOptions).catch((thrown: unknown) => {
-        if (!isCode(thrown, ErrorCode.ContractMismatch)) throw thrown;
+        const { code, outcome } = toCotalError(thrown);
+        if (code !== ErrorCode.ContractMismatch || outcome !== Outcome.NotExecuted) throw thrown;
         resolver?.forget(endpoint);
         // The rejection is permanent for its id, so only a generated id can be tried again.
         if (submitOptions?.id !== undefined) throw thrown;
