@@ -1,7 +1,13 @@
 /** Converts what an action's handler returned or threw into an outcome that can always be stored. */
 import { nonJsonPath } from "../../protocol/base/canonical.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../protocol/base/errors.ts";
-import { type GoalOutcome, MAX_GOAL_BYTES, UncertainOutcome, goalErrorOf } from "../../protocol/journal/goal.ts";
+import {
+  GoalError,
+  type GoalOutcome,
+  MAX_GOAL_BYTES,
+  UncertainOutcome,
+  goalErrorOf,
+} from "../../protocol/journal/goal.ts";
 
 /** The levels of nesting that a reply adds around an outcome. */
 export const ENVELOPE_DEPTH = 8;
@@ -24,6 +30,10 @@ function storable(outcome: GoalOutcome): GoalOutcome {
       throw new CotalError(ErrorCode.ResourceExhausted, `it exceeds the limit of ${MAX_GOAL_BYTES} bytes`);
     }
     const copy = JSON.parse(text) as GoalOutcome;
+    // The provisioner would refuse it, and the commit would be retried forever.
+    if (copy.error !== undefined && !GoalError.safeParse(copy.error).success) {
+      throw new CotalError(ErrorCode.Internal, "it threw a CotalError with an invalid code or next step");
+    }
     if (nonJsonPath(copy, "", ENVELOPE_DEPTH) === undefined) return copy;
     throw new CotalError(ErrorCode.Internal, "it is nested too deeply or has a lone surrogate");
   } catch (thrown) {

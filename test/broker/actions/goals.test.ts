@@ -77,6 +77,7 @@ describe.concurrent("an action", () => {
 
   test.for<[string, Job, string, string]>([
     ["throws", () => Promise.reject(new CotalError("not-found", "no such job")), "failed", "not-found"],
+    ["invents-code", () => Promise.reject(new CotalError("Deploy failed" as never, "")), "failed", "internal"],
     ["doubts", () => Promise.reject(new UncertainOutcome("no reply")), "uncertain", "deadline-exceeded"],
     ["breaks-contract", async () => ({ text: 1 }) as never, "failed", "internal"],
     ["returns-surrogate", async () => ({ text: "\ud800" }), "failed", "internal"],
