@@ -63,7 +63,7 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
 
 async function serveUntilStopped(login: ConsoleLogin, out: Output): Promise<void> {
   const stop = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop.abort());
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort());
   const printLink = async (): Promise<void> => {
     const link = await login.newLink();
     out.item({ kind: "console", link }, `Open the console: ${out.style("cyan", link)}`);

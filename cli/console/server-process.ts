@@ -12,6 +12,8 @@ export function startServerProcess({ server, space }: Target, port: number): Pro
   const settings = { COTAL_SERVERS: server, COTAL_CONSOLE_SPACE: space, COTAL_CONSOLE_PORT: String(port) };
   const child = fork(programPath("console/server/main"), {
     env: { ...Object.fromEntries(inherited), ...settings },
+    // Ctrl-C must reach only the command, which then stops the server.
+    detached: true,
     execArgv: [],
     stdio: ["ignore", "ignore", "inherit", "ipc"],
   });

@@ -44,7 +44,7 @@ async function headersOf(subject: Page): Promise<Record<string, string>> {
   return {
     origin: space.url,
     cookie: `${cookie?.name}=${cookie?.value}`,
-    "x-console-key": await subject.evaluate<string>("localStorage.key"),
+    "x-console-key": await subject.evaluate<string>("localStorage.getItem('key')"),
   };
 }
 
@@ -172,7 +172,7 @@ describe("runs", () => {
     await click(page, "Start");
     await expectText(page, ".panel", /Waiting for a person's answer.*Line 3/);
     expect(await page.locator(".step code").allTextContents()).toEqual(["left", "right"]);
-    await expectMarkupAsText("h1", ".prompt", ".source", ".panel pre:not(.source)");
+    await expectMarkupAsText("h1", ".prompt", ".panel pre:not(.source)");
     await expectAccessible();
     const runId = page.url().split("/").at(-1) ?? "";
 
@@ -189,7 +189,7 @@ describe("runs", () => {
     await page.click("td a");
     await expectText(page, ".header .badge", "completed");
     expect((await space.runs.get(runId)).output).toEqual({ canary: false, percent: 2.5, why: MARKUP });
-    for (const tab of ["Input and output", "Log"]) {
+    for (const tab of ["Input and output", "Source", "Log"]) {
       await click(page, tab);
       await expectMarkupAsText("pre");
     }
@@ -268,6 +268,8 @@ describe("access", () => {
     await expectText(guest, ".empty", "You do not have access");
     await guest.getByRole("link", { name: "#lobby" }).click();
     await expectText(guest, ".header", MARKUP);
+    // This makes the server ask the command for a new bearer token.
+    await space.plane.run("actor", "rotate", "guest");
     await alice.dm(`${alice.me.principal.owner}.guest`, "hello guest");
     await expectText(guest, "nav", "@alice");
     await expectText(guest, ".message", "welcome");

@@ -1,20 +1,36 @@
-/** Sign-in to a shared console, with a real identity provider and tokens that expire during the test. */
+/** Sign-in to a shared console, with a real identity provider. */
 import { expect, test } from "vitest";
 import { loadAssets } from "../../console/server/assets.ts";
 import { consoleConfig } from "../../console/server/config.ts";
 import { startConsole } from "../../console/server/server.ts";
 import { startAuthService } from "../support/auth-service.ts";
 import { followPages } from "../support/browsing.ts";
-import { startIdentityProvider } from "../support/identity-provider.ts";
+import { type IdentityProvider, startIdentityProvider } from "../support/identity-provider.ts";
 import { NATIVE_CLIENT } from "../support/native-client.ts";
 import { freePort } from "../support/nats-server.ts";
 import { startSpace } from "../support/space.ts";
 import { click, expectText, launchBrowser, openPage } from "./browser.ts";
 
-test("a person signs in at the identity provider, stays signed in, and signs out", async () => {
+/** Holds back the first ID token until it has expired. Later ones last five minutes. */
+function delayFirstToken(idp: IdentityProvider): void {
+  idp.intercept = (request, response) => {
+    if (request.url !== "/token") return false;
+    idp.intercept = undefined;
+    const end = response.end.bind(response);
+    response.end = (body?: unknown) => {
+      setTimeout(() => end(body), idp.life * 1000);
+      idp.life = 300;
+      return response;
+    };
+    return false;
+  };
+}
+
+test("a person signs in at the identity provider, has an expired token renewed, and signs out", async () => {
   await using cleanup = new AsyncDisposableStack();
   const stop = async (part: { stop: () => Promise<unknown> }): Promise<void> => void (await part.stop());
-  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 20 }), stop);
+  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 1 }), stop);
+  delayFirstToken(idp);
   const space = cleanup.adopt(await startSpace({ auth: "user" }), stop);
   const exchange = `127.0.0.1:${await freePort()}`;
   const env = {
@@ -37,9 +53,9 @@ test("a person signs in at the identity provider, stays signed in, and signs out
   expect(await (await fetch(callback)).text()).toContain("started in another browser");
   await page.goto(callback);
   await expectText(page, ".account", "Acting as cli");
-  await expect.poll(() => idp.granted, { timeout: 60_000 }).toContain("refresh_token");
+  expect(idp.granted).toEqual(["authorization_code", "refresh_token"]);
 
-  const key = await page.evaluate<string>("localStorage.key");
+  const key = await page.evaluate<string>("localStorage.getItem('key')");
   const status = async (): Promise<number> =>
     (await page.request.post("/api/me", { data: {}, headers: { origin: url, "x-console-key": key } })).status();
   expect(await status()).toBe(200);

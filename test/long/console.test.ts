@@ -25,7 +25,7 @@ beforeAll(async () => {
     const { metrics } = await devtools.send("Performance.getMetrics");
     await devtools.send("Performance.disable");
     const seconds = metrics.find((metric) => metric.name === "TaskDuration")?.value ?? Number.NaN;
-    console.log(`${name}: ${elapsed} ms elapsed, ${Math.round(seconds * 1000)} ms of main-thread CPU`);
+    console.log(`${name}: ${elapsed} ms elapsed, ${Math.round(seconds * 1000)} ms of main-thread CPU since page load`);
   };
 });
 afterAll(() => space.stop());

@@ -56,8 +56,10 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
   const run = runOf(item);
   const isPermission = endpoint === "manager";
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
-  const answer = (form: HTMLFormElement | null, deny: boolean): void => {
-    if (form === null || (!deny && !form.reportValidity())) return;
+  const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean): void => {
+    const { form } = target as HTMLButtonElement;
+    // The second click of a double click may land on the next approval.
+    if (form === null || clicks > 1 || (!deny && !form.reportValidity())) return;
     const values = valuesOf(form);
     action.run(() =>
       call("answer", {
@@ -96,20 +98,10 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
       <Problem error={action.error} />
       <div class="row">
         <input class="grow" name="note" aria-label="Note" placeholder="Note (optional)" maxLength={2000} />
-        <button
-          type="button"
-          class="danger"
-          aria-disabled={action.isBusy}
-          onClick={(event) => answer(event.currentTarget.form, true)}
-        >
+        <button type="button" class="danger" aria-disabled={action.isBusy} onClick={(event) => answer(event, true)}>
           Deny
         </button>
-        <button
-          type="button"
-          class="primary"
-          aria-disabled={action.isBusy}
-          onClick={(event) => answer(event.currentTarget.form, false)}
-        >
+        <button type="button" class="primary" aria-disabled={action.isBusy} onClick={(event) => answer(event, false)}>
           Approve
         </button>
       </div>
