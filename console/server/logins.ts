@@ -18,6 +18,7 @@ import type { ConsoleSettings } from "./config.ts";
 export type Login = {
   readonly session: Session;
   readonly isConnected: () => boolean;
+  readonly auth: "user" | "static" | "open";
   /** Open terminals, by the id that the page chose. */
   readonly terminals: Map<string, Attachment>;
   readonly operatorReport?: () => Promise<OperatorReport>;
@@ -55,7 +56,8 @@ export class Logins {
     }
     this.#connecting += 1;
     const connection = await openSession(this.#settings, credentials).finally(() => (this.#connecting -= 1));
-    const login: Login = { ...connection, ...hooks, terminals: new Map() };
+    const auth = credentials.kind === "static" || credentials.kind === "open" ? credentials.kind : "user";
+    const login: Login = { ...connection, ...hooks, auth, terminals: new Map() };
     const max = MAX_BROWSERS_PER_LOGIN;
     this.#open.set(login, { links: new LRUCache({ max, ttl: LINK_MS }), browsers: new LRUCache({ max }) });
     void login.session.closed.then(() => this.#open.delete(login));

@@ -13,10 +13,11 @@ const PROBE_MS = 3000;
 const MAX_ENDPOINTS = 50;
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session: { me }, isConnected }) => ({
+  me: procedure(z.object({}), async ({ session: { me }, isConnected, auth }) => ({
     ...me.principal,
     id: me.id,
     space: me.space,
+    auth,
     isConnected: isConnected(),
   })),
   daemons: procedure(z.object({}), async ({ session }) => {

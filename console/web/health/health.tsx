@@ -75,12 +75,18 @@ function Report({
           <p class="muted">Next: {next}</p>
         </div>
       ))}
-      <Queues title="Backlogs" rows={backlogs} empty="No messages are waiting to be handled." />
-      <Queues
-        title="Role queues"
-        rows={queues.map((queue) => ({ name: queue.role ?? "", queue }))}
-        empty="No requests are queued. Send one with cotal ask."
-      />
+      {me.auth === "open" ? (
+        <p class="muted">An open space does not report backlogs or role queues.</p>
+      ) : (
+        <>
+          <Queues title="Backlogs" rows={backlogs} empty="No messages are waiting to be handled." />
+          <Queues
+            title="Role queues"
+            rows={queues.map((queue) => ({ name: queue.role ?? "", queue }))}
+            empty="No requests are queued. Send one with cotal ask."
+          />
+        </>
+      )}
     </>
   );
 }

@@ -128,13 +128,14 @@ export async function ownDms(mediator: Mediator, caller: Caller, args: z.infer<t
     durableState(store, names.dm, dmDurable(principal, uid)),
     streamState(store, names.dm),
   ]);
-  if (inbox === undefined) return { messages: [] };
+  // In an open space nothing is private, and an actor has no inbox until it first listens.
+  if (inbox === undefined && !mediator.isOpen) return { messages: [] };
   // Both directions stop at `lastSeq`, or a new message in one could move the cursor past an unread one in the other.
   const next = async (filter: string, from: number): Promise<{ filter: string; entry: StoredEntry }[]> => {
     const entry = from > lastSeq ? undefined : await leaderNext(store, names.dm, filter, from);
     return entry === undefined || entry.seq > lastSeq ? [] : [{ filter, entry }];
   };
-  const start = Math.max(1, inbox.startSeq, args.fromSeq ?? 1);
+  const start = Math.max(1, inbox?.startSeq ?? 1, args.fromSeq ?? 1);
   const heads = [
     ...(await next(subjects.instTo(principal), start)),
     ...(await next(subjects.instGrant(principal), start)),
