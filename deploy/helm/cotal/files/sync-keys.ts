@@ -1,0 +1,115 @@
+/**
+ * The trust pod's program. It runs services/trust/initialise.ts, which creates keys and renews credentials, and copies
+ * the broker's and each daemon's files into their Secrets. It is mounted from a ConfigMap, so it imports only Node.
+ *
+ * Invariants
+ * 1. Nothing is copied from the `state` folder, which has the operator key and the accounts' identity keys.
+ * 2. A new, empty volume never replaces the keys of an existing installation.
+ */
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { request } from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+
+const SYNC_MS = 30_000;
+const RETRY_MS = 5000;
+const RENEW_MS = 3_600_000;
+const REQUEST_TIMEOUT_MS = 30_000;
+const INITIALISE_TIMEOUT_MS = 600_000;
+
+const DATA = variable("DATA_DIR");
+const SPACES = variable("COTAL_SPACES");
+const RELEASE = variable("RELEASE");
+const READY_FILE = variable("READY_FILE");
+const BROKER_SECRET = `${RELEASE}-broker-trust`;
+
+type Secret = { readonly data?: Readonly<Record<string, string>> };
+
+function variable(name: string): string {
+  const value = process.env[name];
+  if (value === undefined) throw new Error(`${name} is not set`);
+  return value;
+}
+
+function log(level: "info" | "error", msg: string, fields: object): void {
+  process.stdout.write(`${JSON.stringify({ level, time: new Date().toISOString(), msg, ...fields })}\n`);
+}
+
+/** Reads the token for each request, because Kubernetes rotates it. Errors omit the response, which may quote keys. */
+async function requestSecret(method: "GET" | "PUT", name: string, body?: Secret): Promise<Secret> {
+  const account = (file: string): string => readFileSync(join(variable("SERVICE_ACCOUNT_DIR"), file), "utf8").trim();
+  const options = {
+    method,
+    host: variable("KUBERNETES_SERVICE_HOST"),
+    port: variable("KUBERNETES_SERVICE_PORT"),
+    path: `/api/v1/namespaces/${account("namespace")}/secrets/${name}`,
+    ca: account("ca.crt"),
+    headers: { authorization: `Bearer ${account("token")}`, "content-type": "application/json" },
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+  };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(options, resolve).on("error", reject).end(JSON.stringify(body));
+  });
+  const answer = await text(response);
+  if (response.statusCode !== 200) throw new Error(`${method} of Secret ${name} returned ${response.statusCode}`);
+  return JSON.parse(answer) as Secret;
+}
+
+async function publish(name: string, folder: string): Promise<void> {
+  const files = readdirSync(folder).filter((file) => !file.endsWith(".tmp"));
+  const data = Object.fromEntries(files.map((file) => [file, readFileSync(join(folder, file), "base64")]));
+  const secret = await requestSecret("GET", name);
+  if (isDeepStrictEqual(secret.data ?? {}, data)) return;
+  await requestSecret("PUT", name, { ...secret, data });
+  log("info", "Updated a Secret", { name });
+}
+
+async function publishDaemonKeys(): Promise<void> {
+  for (const daemon of readdirSync(join(DATA, "keys"))) {
+    for (const space of SPACES.split(",")) {
+      await publish(`${RELEASE}-keys-${daemon}-${space}`, join(DATA, "keys", daemon, space));
+    }
+  }
+}
+
+function initialise(...args: readonly string[]): void {
+  const options = { stdio: "inherit", timeout: INITIALISE_TIMEOUT_MS } as const;
+  execFileSync(process.execPath, ["services/trust/initialise.ts", ...args, "--root", DATA], options);
+}
+
+async function assertKeysNotLost(): Promise<void> {
+  if (existsSync(join(DATA, "state", "trust", "operator.nk"))) return;
+  if ((await requestSecret("GET", BROKER_SECRET)).data === undefined) return;
+  throw new Error(`the volume has no operator key, but Secret ${BROKER_SECRET} names an operator; restore the volume`);
+}
+
+let renewAt = 0;
+
+async function sync(): Promise<void> {
+  await assertKeysNotLost();
+  const isDue = Date.now() >= renewAt;
+  if (isDue) initialise("broker");
+  await publish(BROKER_SECRET, join(DATA, "broker", "trust"));
+  if (isDue) {
+    // This fails until all brokers have started with the Secret above.
+    initialise("spaces", SPACES);
+    renewAt = Date.now() + RENEW_MS;
+  }
+  await publishDaemonKeys();
+}
+
+for (;;) {
+  try {
+    await sync();
+    writeFileSync(READY_FILE, "");
+    await sleep(SYNC_MS);
+  } catch (error) {
+    rmSync(READY_FILE, { force: true });
+    log("error", "Cannot update the keys; retrying", { reason: String(error) });
+    await sleep(RETRY_MS);
+  }
+}

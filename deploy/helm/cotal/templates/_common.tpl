@@ -1,0 +1,75 @@
+{{/* Parts that several objects share. Those that describe a component take (list $ COMPONENT). */}}
+
+{{- define "cotal.releaseLabels" -}}
+app.kubernetes.io/name: cotal
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "cotal.labels" -}}
+{{ include "cotal.releaseLabels" (first .) }}
+app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{- define "cotal.metadata" -}}
+name: {{ (first .).Release.Name }}-{{ last . }}
+namespace: {{ (first .).Release.Namespace | quote }}
+labels: {{- include "cotal.labels" . | nindent 2 }}
+{{- end }}
+
+{{- define "cotal.podDefaults" -}}
+# Service links would set variables such as COTAL_SERVING_PORT.
+enableServiceLinks: false
+# Makes the pause container process 1, which reaps orphaned processes.
+shareProcessNamespace: true
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end }}
+
+{{- define "cotal.podSecurity" -}}
+runAsNonRoot: true
+runAsUser: 1000
+runAsGroup: 1000
+fsGroup: 1000
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* Takes the list of capabilities to keep. */}}
+{{- define "cotal.containerSecurity" -}}
+readOnlyRootFilesystem: true
+allowPrivilegeEscalation: false
+capabilities: { drop: [ALL]{{ with . }}, add: {{ toJson . }}{{ end }} }
+{{- end }}
+
+{{- define "cotal.spread" -}}
+topologySpreadConstraints:
+  {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+  - topologyKey: {{ . }}
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{- include "cotal.labels" $ | nindent 8 }}
+  {{- end }}
+{{- end }}
+
+{{/* Takes (list $ SIZE). */}}
+{{- define "cotal.dataClaim" -}}
+volumeClaimTemplates:
+  - metadata: { name: data }
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources: { requests: { storage: {{ last . | quote }} } }
+      {{- with (first .).Values.storageClass }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+{{- end }}
+
+{{- define "cotal.brokerUrl" -}}
+{{ if .Values.broker.tlsSecret }}tls{{ else }}nats{{ end }}://{{ .Release.Name }}-broker:4222
+{{- end }}
+
+{{/* Takes (list $ FIRST_PORT), and returns a port for each space. */}}
+{{- define "cotal.spacePorts" -}}
+{{ untilStep (last .) (add (last .) (len (first .).Values.spaces) | int) 1 | toJson }}
+{{- end }}

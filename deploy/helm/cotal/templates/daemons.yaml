@@ -1,0 +1,40 @@
+{{- /* The daemons that store nothing on disk. */}}
+{{- range $name, $daemon := omit .Values.daemons "manager" }}
+{{- $component := list $ $name }}
+{{- $tlsSecret := and (eq $name "auth-edge") $.Values.exchange.tlsSecret }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "cotal.metadata" $component | nindent 2 }}
+spec:
+  replicas: {{ $daemon.replicas }}
+  strategy: { type: RollingUpdate, rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
+  selector:
+    matchLabels: {{- include "cotal.labels" $component | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "cotal.labels" $component | nindent 8 }}
+    spec:
+      {{- include "cotal.podDefaults" $ | nindent 6 }}
+      {{- include "cotal.spread" $component | nindent 6 }}
+      automountServiceAccountToken: false
+      # A drain takes ten seconds at most (COTAL_DRAIN_MS).
+      terminationGracePeriodSeconds: 20
+      securityContext: {{- include "cotal.podSecurity" $ | nindent 8 }}
+      containers:
+        - name: {{ $name }}
+          securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
+          {{- if has $name (list "auth-edge" "serving") }}
+          # Keep listening while the pod is removed from its Service.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
+          {{- end }}
+          {{- include "cotal.daemonContainer" $component | nindent 10 }}
+            {{- if $tlsSecret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      volumes:
+        {{- include "cotal.daemonVolumes" $component | nindent 8 }}
+        {{- with $tlsSecret }}
+        - { name: tls, secret: { secretName: {{ quote . }}, defaultMode: 256 } }
+        {{- end }}
+{{- end }}

@@ -1,0 +1,58 @@
+{{- /* One policy per component. It denies all traffic that it does not list. */}}
+
+{{- /* Takes (list DIRECTION PEERS PORTS). Omits a rule without peers, which would allow everyone. */}}
+{{- define "cotal.rule" }}
+{{- if index . 1 }}
+    - {{ first . }}: {{ index . 1 | toJson }}
+      ports:
+        {{- range last . }}
+        - port: {{ . }}
+        {{- end }}
+{{- end }}
+{{- end }}
+
+{{- $policy := .Values.networkPolicy }}
+{{- if $policy.enabled }}
+{{- $loopbackPorts := include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
+{{- $publicPorts := include "cotal.spacePorts" (list . 8443) | fromJsonArray }}
+{{- $allPods := dict "podSelector" (dict "matchLabels" (include "cotal.releaseLabels" . | fromYaml)) }}
+{{- $pods := dict }}
+{{- range concat (keys .Values.daemons) (list "broker" "trust") }}
+{{- $_ := set $pods . (dict "podSelector" (dict "matchLabels" (include "cotal.labels" (list $ .) | fromYaml))) }}
+{{- end }}
+{{- range $name, $own := $pods }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- include "cotal.metadata" (list $ $name) | nindent 2 }}
+spec:
+  podSelector: {{ toJson $own.podSelector }}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    {{- if hasKey $.Values.daemons $name }}
+    {{- include "cotal.rule" (list "from" $policy.monitoring (list 9464)) }}
+    {{- end }}
+    {{- if eq $name "broker" }}
+    {{- include "cotal.rule" (list "from" (list $pods.broker) (list 6222)) }}
+    {{- include "cotal.rule" (list "from" (list $allPods) (list 4222)) }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 4222)) }}
+    {{- else if eq $name "auth-edge" }}
+    {{- include "cotal.rule" (list "from" (list $pods.manager $pods.trust) $loopbackPorts) }}
+    {{- include "cotal.rule" (list "from" $policy.clients $publicPorts) }}
+    {{- else if eq $name "serving" }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 7580)) }}
+    {{- end }}
+  egress:
+    {{- include "cotal.rule" (list "to" (list $pods.broker) (list (eq $name "broker" | ternary 6222 4222))) }}
+    {{- if has $name (list "manager" "trust") }}
+    {{- include "cotal.rule" (list "to" (list (get $pods "auth-edge")) $loopbackPorts) }}
+    {{- end }}
+    {{- with $policy.dns }}
+    - to: {{ toJson . }}
+      ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
+    {{- end }}
+    {{- with get $policy.egress $name }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}
+{{- end }}

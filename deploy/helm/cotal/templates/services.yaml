@@ -1,0 +1,45 @@
+{{- /* Takes (list $ NAME COMPONENT PORTS OPTIONS). */}}
+{{- define "cotal.service" }}
+{{- $root := first . }}
+{{- $options := last . }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "cotal.metadata" (list $root (index . 1)) | nindent 2 }}
+  annotations: {{ $options.annotations | default dict | toJson }}
+spec:
+  type: {{ $options.type }}
+  {{- if ne $options.type "ClusterIP" }}
+  # Preserves the client's address, which rate limits and network policies depend on.
+  externalTrafficPolicy: Local
+  {{- end }}
+  selector: {{- include "cotal.labels" (list $root (index . 2)) | nindent 4 }}
+  ports:
+    {{- range index . 3 }}
+    - { name: tcp-{{ . }}, port: {{ . }} }
+    {{- end }}
+{{- end -}}
+
+# Lets brokers find each other, and Prometheus find the daemons, before they are ready.
+apiVersion: v1
+kind: Service
+metadata: {{- include "cotal.metadata" (list . "pods") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "cotal.releaseLabels" . | nindent 4 }}
+  # A named target port applies only to the pods that declare it.
+  ports:
+    - { name: route, port: 6222, targetPort: route }
+    - { name: health, port: 9464, targetPort: health }
+
+{{- $internal := dict "type" "ClusterIP" }}
+{{- $loopbackPorts := include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
+{{- $publicPorts := include "cotal.spacePorts" (list . 8443) | fromJsonArray }}
+{{- include "cotal.service" (list . "broker" "broker" (list 4222) .Values.broker.service) }}
+{{- include "cotal.service" (list . "serving" "serving" (list 7580) $internal) }}
+{{- include "cotal.service" (list . "auth-edge" "auth-edge" $loopbackPorts $internal) }}
+{{- if or .Values.exchange.tlsSecret .Values.exchange.proxies }}
+{{- include "cotal.service" (list . "exchange" "auth-edge" $publicPorts .Values.exchange.service) }}
+{{- end }}

@@ -1,0 +1,80 @@
+{{- $component := list . "trust" }}
+{{- $release := .Release.Name }}
+{{- $program := .Files.Get "files/sync-keys.ts" }}
+{{- $brokers := list }}
+{{- range until 3 }}
+{{- $brokers = append $brokers (printf "%s-broker-%d.%s-pods" $release . $release) }}
+{{- end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "cotal.metadata" $component | nindent 2 }}
+data:
+  sync-keys.mts: | {{- trim $program | nindent 4 }}
+---
+# The only pod with the operator key. It creates and renews keys, and runs the operator's CLI commands.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "cotal.metadata" $component | nindent 2 }}
+spec:
+  replicas: 1
+  serviceName: {{ $release }}-pods
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "cotal.labels" $component | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "cotal.labels" $component | nindent 8 }}
+      annotations:
+        checksum/program: {{ sha256sum $program | quote }}
+        kubectl.kubernetes.io/default-container: trust
+    spec:
+      {{- include "cotal.podDefaults" . | nindent 6 }}
+      serviceAccountName: {{ $release }}-trust
+      securityContext: {{- include "cotal.podSecurity" . | nindent 8 }}
+      containers:
+        - name: trust
+          image: {{ quote .Values.image }}
+          command: [node, /chart/sync-keys.mts]
+          env:
+            - { name: RELEASE, value: {{ quote $release }} }
+            - { name: DATA_DIR, value: /data }
+            - { name: READY_FILE, value: /tmp/ready }
+            - { name: SERVICE_ACCOUNT_DIR, value: /var/run/secrets/kubernetes.io/serviceaccount }
+            - { name: COTAL_SPACES, value: {{ join "," .Values.spaces | quote }} }
+            - { name: COTAL_BROKERS, value: {{ join "," $brokers | quote }} }
+            - { name: COTAL_SERVERS, value: {{ include "cotal.brokerUrl" . | quote }} }
+            - { name: COTAL_AUTH_DEV_ISSUER, value: {{ quote .Values.auth.devIssuer }} }
+            {{- if .Values.extraCaConfigMap }}
+            - { name: NODE_EXTRA_CA_CERTS, value: /etc/cotal/ca.crt }
+            {{- end }}
+            # For the CLI.
+            - { name: COTAL_SERVER, value: {{ include "cotal.brokerUrl" . | quote }} }
+            - { name: COTAL_STATE, value: /data/desk }
+          readinessProbe: { exec: { command: [test, -e, /tmp/ready] }, timeoutSeconds: 5 }
+          resources: {{ toJson .Values.trust.resources }}
+          securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+            - { name: program, mountPath: /chart, readOnly: true }
+            {{- if .Values.extraCaConfigMap }}
+            - { name: extra-ca, mountPath: /etc/cotal, readOnly: true }
+            {{- end }}
+        # The CLI expects each space's loopback exchange on 127.0.0.1.
+        - name: proxy
+          image: {{ quote .Values.image }}
+          command:
+            - node
+            - launcher/container/proxy.ts
+            {{- range include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
+            - {{ $release }}-auth-edge:{{ . }}
+            {{- end }}
+          resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 256Mi } }
+          securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        - { name: program, configMap: { name: {{ $release }}-trust } }
+        {{- with .Values.extraCaConfigMap }}
+        - { name: extra-ca, configMap: { name: {{ quote . }} } }
+        {{- end }}
+  {{- include "cotal.dataClaim" (list . .Values.trust.storage) | nindent 2 }}

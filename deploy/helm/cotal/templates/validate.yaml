@@ -1,0 +1,17 @@
+{{- /* Rejects combinations of values that cannot work. values.schema.json checks single values. */}}
+{{- $auth := .Values.auth }}
+{{- if not (or $auth.issuer $auth.devIssuer) }}
+{{- fail "there is no identity provider: set auth.issuer and auth.audience, or auth.devIssuer=true for a trial" }}
+{{- end }}
+{{- if ne (empty $auth.issuer) (empty $auth.audience) }}
+{{- fail "auth.issuer and auth.audience must be set together" }}
+{{- end }}
+{{- if and (or .Values.exchange.tlsSecret .Values.exchange.proxies) (not $auth.issuer) }}
+{{- fail "the public exchange cannot use the development issuer: set auth.issuer and auth.audience" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+{{- fail "the release name must start with a letter and have at most 40 letters, digits and hyphens" }}
+{{- end }}
+{{- if not (.Files.Get "files/nats-server.conf" | contains "jetstream") }}
+{{- fail "files/nats-server.conf is not the broker's configuration: clone the repository with core.symlinks=true" }}
+{{- end }}

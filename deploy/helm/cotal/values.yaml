@@ -1,0 +1,115 @@
+# See docs/operations/kubernetes.md. Every `env` is a map of variables from docs/reference/settings.md.
+
+# Build it from the Dockerfile. Use a new tag for each build, or pods are not replaced.
+image: cotal:local
+imagePullSecrets: []
+
+# Add new spaces at the end, because a space's position determines its ports.
+spaces: [main]
+
+# For all daemons.
+env: {}
+# A ConfigMap whose `ca.crt` holds additional certificate authorities.
+extraCaConfigMap: ""
+
+# For all volumes and pods. An empty class selects the cluster's default.
+storageClass: ""
+nodeSelector: {}
+tolerations: []
+
+# Set either `issuer` and `audience`, or `devIssuer`.
+auth:
+  issuer: ""
+  audience: ""
+  # For trials: anyone who can run commands in the trust pod is the space's only user.
+  devIssuer: false
+  # For auth-plane and auth-edge. COTAL_AUTH_POLICY defaults to `granted`, or to `auto` when there is no `issuer`.
+  env: {}
+
+# The public token exchange, on port 8443 for the first space, 8444 for the second, and so on.
+# It is off unless `tlsSecret` or `proxies` is set.
+exchange:
+  # A Secret of type kubernetes.io/tls.
+  tlsSecret: ""
+  # The networks of trusted proxies. Without `tlsSecret`, they must terminate TLS.
+  proxies: []
+  service: { type: ClusterIP, annotations: {} }
+
+broker:
+  # The probes need the Alpine image's wget.
+  image: nats:2.15.1-alpine
+  storage: 25Gi
+  # Keep this below `storage`.
+  maxFileStore: 20GB
+  # Keep this below the memory limit.
+  goMemoryLimit: 900MiB
+  # Set to false on a cluster with fewer than three nodes.
+  requireSeparateNodes: true
+  # A Secret of type kubernetes.io/tls, for client connections.
+  tlsSecret: ""
+  service: { type: ClusterIP, annotations: {} }
+  resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 1Gi } }
+
+trust:
+  storage: 1Gi
+  resources: { requests: { cpu: 50m, memory: 128Mi }, limits: { memory: 512Mi } }
+
+# Each also accepts `env`. The CotalMemory alert assumes these memory limits.
+daemons:
+  provisioner:
+    replicas: 2
+    resources: &small { requests: { cpu: 100m, memory: 192Mi }, limits: { memory: 384Mi } }
+  auth-plane: { replicas: 2, resources: *small }
+  auth-edge: { replicas: 2, resources: *small }
+  delivery: { replicas: 2, resources: *small }
+  serving: { replicas: 2, resources: *small }
+  workflow:
+    replicas: 2
+    resources: { requests: { cpu: 100m, memory: 384Mi }, limits: { memory: 1Gi } }
+  # Its agents share these resources. Each replica has its own workspace.
+  manager:
+    replicas: 1
+    resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { cpu: "2", memory: 4Gi } }
+
+agents:
+  # Per manager, for the workspace and the agents' conversations.
+  storage: 20Gi
+  # A Secret with the agents' environment variables, such as API keys.
+  envSecret: ""
+  # A ConfigMap with a key NAME.md for each persona.
+  personasConfigMap: ""
+
+# An empty list allows nothing.
+networkPolicy:
+  enabled: true
+  # Peers that may connect to the broker, the public exchange and the serving gateway.
+  clients:
+    - podSelector: { matchLabels: { cotal-client: "true" } }
+  # Peers that may read the daemons' metrics.
+  monitoring:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+  # Peers that answer DNS queries. With NodeLocal DNSCache, add its address as an ipBlock.
+  dns:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
+  # Additional egress rules, by component.
+  egress:
+    # To the Kubernetes API server. Add `to` with its addresses.
+    trust:
+      - ports: [{ port: 443 }, { port: 6443 }]
+    # To the identity provider.
+    auth-edge:
+      - ports: [{ port: 443 }]
+    # For agents: IPv4 addresses outside the private and link-local ranges.
+    manager:
+      - to:
+          - ipBlock:
+              cidr: 0.0.0.0/0
+              except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+
+# A ServiceMonitor and a PrometheusRule. They need the Prometheus Operator.
+monitoring:
+  enabled: false
+  # The labels by which your Prometheus selects them.
+  labels: {}
+  # The URL at which this repository's files can be read. If set, each alert gets a `runbook_url`.
+  runbookBaseUrl: ""

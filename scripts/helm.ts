@@ -1,0 +1,56 @@
+/**
+ * `npm run test:helm`: tests deploy/helm/cotal against its own API server on 127.0.0.1. It is not part of CI.
+ * It needs helm 4, kubectl, kube-apiserver, etcd and openssl on PATH. See docs/operations/kubernetes.md.
+ */
+import assert from "node:assert/strict";
+import { createPrerequisites, startCluster } from "./helm/api-server.ts";
+import { localPods } from "./helm/local-pods.ts";
+import { checkAlerts, checkDaemons, checkPodAdmission } from "./helm/object-checks.ts";
+import { POD_NAMES, checkProcesses } from "./helm/process-checks.ts";
+import { RELEASE, readRelease } from "./helm/release.ts";
+import { Sandbox } from "./helm/sandbox.ts";
+
+const CHART = "deploy/helm/cotal";
+const VARIANTS = ["trial", "proxy", "full"];
+const INVALID_VALUES: Readonly<Record<string, RegExp>> = {
+  "auth.devIssuer=false": /no identity provider/,
+  "auth.audience=cotal": /must be set together/,
+  "exchange.tlsSecret=tls": /cannot use the development issuer/,
+  "spaces={My_Space}": /does not match pattern/,
+  "broker.replicas=5": /not allowed/,
+};
+
+await using sandbox = new Sandbox();
+const helm = (...args: readonly string[]): string => sandbox.run(["helm", ...args]);
+const values = (variant: string): string => `--values=${CHART}/ci/${variant}-values.yaml`;
+
+for (const variant of VARIANTS) helm("lint", "--strict", CHART, values(variant));
+for (const [setting, error] of Object.entries(INVALID_VALUES)) {
+  assert.throws(() => helm("template", CHART, values("trial"), "--set", setting), error);
+}
+console.log("ok   helm lint passes, and invalid values are rejected");
+
+const cluster = await startCluster(sandbox);
+createPrerequisites(cluster);
+const prepare = await localPods(sandbox, POD_NAMES);
+// The storage class is that of the full variant, because an upgrade cannot change it.
+const install = (...args: readonly string[]): string =>
+  helm("upgrade", "--install", RELEASE, CHART, "--set=storageClass=fast", ...args);
+
+install(values("trial"), "--set=broker.tlsSecret=broker-tls,extraCaConfigMap=private-ca");
+console.log("ok   the API server accepts the chart");
+await checkProcesses(cluster, prepare);
+
+const { secrets } = readRelease(cluster);
+for (const variant of VARIANTS) {
+  install(values(variant));
+  const release = readRelease(cluster);
+  for (const [name, files] of secrets) assert.deepEqual(release.secrets.get(name), files);
+  checkDaemons(release);
+  checkPodAdmission(cluster, release);
+  const broker = prepare(release, "broker-0");
+  sandbox.run([...broker.command, "-t"], broker.env);
+  console.log(`ok   ${variant}: the upgrade keeps the keys; settings, pods and the broker's configuration are valid`);
+}
+checkAlerts(cluster);
+console.log("ok   alerts are limited to the release and link to the runbook");

@@ -1,0 +1,80 @@
+/** Checks of the installed objects that need no running daemon. */
+import assert from "node:assert/strict";
+import { authConfig } from "../../services/auth/config.ts";
+import { idpSettings } from "../../services/auth/idp-settings.ts";
+import { operatorFaces } from "../../services/auth/operator-face.ts";
+import { publicFaces } from "../../services/auth/public-faces.ts";
+import { deliveryConfig } from "../../services/delivery/config.ts";
+import { managerConfig } from "../../services/manager/config.ts";
+import { provisionerConfig } from "../../services/provisioner/config.ts";
+import { servingConfig } from "../../services/serving/config.ts";
+import { workflowConfig } from "../../services/workflow/config.ts";
+import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/trust/daemons.ts";
+import { type Cluster, NAMESPACE } from "./api-server.ts";
+import { type PodSpec, RELEASE, type Release, environment } from "./release.ts";
+
+export const DAEMON_COMPONENTS = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
+
+const CONFIGS = {
+  auth: authConfig,
+  delivery: deliveryConfig,
+  manager: managerConfig,
+  provisioner: provisionerConfig,
+  serving: servingConfig,
+  workflow: workflowConfig,
+} satisfies Record<DaemonName, unknown>;
+
+/** Each daemon has the right command, valid settings, and access to only its own keys. */
+export function checkDaemons(release: Release): void {
+  for (const name of DAEMON_NAMES) {
+    for (const component of DAEMONS[name].containers) checkDaemon(name, release.pod(component));
+  }
+}
+
+function checkDaemon(name: DaemonName, pod: PodSpec): void {
+  const command = ["node", `--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`, `services/${name}/main.ts`];
+  assert.deepEqual(pod.containers[0].command, command);
+
+  const env = environment(pod);
+  const { values } = CONFIGS[name].read({ env });
+  const known = new Set<string>(Object.values(CONFIGS[name].settings).map((setting) => setting.env));
+  for (const key of Object.keys(env)) assert(known.has(key) || !key.startsWith("COTAL_"), `${name} ignores ${key}`);
+  if (name === "auth") {
+    for (const parse of [idpSettings, operatorFaces, publicFaces]) parse(authConfig.read({ env }).values);
+  }
+
+  const mounted = pod.volumes.flatMap(({ secret }) => secret?.secretName ?? []);
+  assert.deepEqual(
+    mounted.filter((secret) => secret.startsWith(RELEASE)),
+    values.spaces.map((space) => `${RELEASE}-keys-${name}-${space}`),
+  );
+  assert.equal(pod.automountServiceAccountToken, false);
+}
+
+/** Submits the pods that the controllers would create, under the Pod Security Standards. */
+export function checkPodAdmission({ kubectl, create }: Cluster, release: Release): void {
+  const submit = (level: string, components: readonly string[]): void => {
+    kubectl("label", "--overwrite", "namespace", NAMESPACE, `pod-security.kubernetes.io/enforce=${level}`);
+    const pods = components.map((name) => ({
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name },
+      spec: release.pod(name),
+    }));
+    create(pods, "--dry-run=server");
+  };
+  assert.throws(() => submit("restricted", ["manager"]), /violates PodSecurity/);
+  submit("restricted", ["broker", "trust", ...DAEMON_COMPONENTS.filter((name) => name !== "manager")]);
+  submit("baseline", ["manager"]);
+}
+
+/** Every alert is limited to this release and links to its runbook. */
+export function checkAlerts({ list }: Cluster): void {
+  type Rule = { expr: string; annotations: { runbook_url: string } };
+  const groups = list<{ spec: { groups: { rules: Rule[] }[] } }>("prometheusrules").flatMap(({ spec }) => spec.groups);
+  assert(groups.length > 0);
+  for (const { expr, annotations } of groups.flatMap(({ rules }) => rules)) {
+    assert(expr.includes(`{namespace="${NAMESPACE}",service="${RELEASE}-pods"`), `not limited to the release: ${expr}`);
+    assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operations\/monitoring\.md#/);
+  }
+}
