@@ -89,8 +89,9 @@ function offsetOf(document: Document, path: FieldPath): number {
 }
 
 /**
- * YAML reads an unquoted `#general` as a comment. That is an error in the value of a channel field, and as a key with
- * indented lines below it, which would join the previous key. Elsewhere it may be meant as a comment and gives a warning.
+ * Finds channel names that YAML would drop, because it reads an unquoted `#general` as a comment. Throws if one is in
+ * the value of a channel field, or is a key whose indented lines would then join the previous key. Anywhere else it may
+ * be a real comment, so a warning is returned.
  */
 function checkComments(text: string, file: string): string[] {
   const warnings: string[] = [];

@@ -1,5 +1,6 @@
 /**
- * Backs up and restores decisions and results. Undecided submissions and progress events are not saved.
+ * Backs up and restores the decision on each submission (accepted or rejected) and the result of its goal. Undecided
+ * submissions and progress events are not saved.
  *
  * Invariants
  * 1. An enrolled actor's goals move to its new lifecycle, so it can read them and a resubmission is still a duplicate.
@@ -37,7 +38,10 @@ import { type Plan, successor } from "./plan.ts";
 
 export const GOALS = "goals.jsonl";
 
-/** `subject` is the decision's. */
+/**
+ * One submission. `subject` is where its decision is stored. An action ends with `result`, other commands with
+ * `effect`.
+ */
 const GoalLine = z.object({
   subject: z.string(),
   decision: DecisionFact,
@@ -92,6 +96,7 @@ async function restoreGoal(
     return createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller });
   }
   const { id, request, authz, sourceSeq } = decision;
+  // A fingerprint covers the caller's lifecycle UID, which the restore may have changed.
   const fingerprint = fingerprintOf({ ...ref, command: request.op.command, target: authz && { mode: authz } }, request);
   await createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller, fingerprint });
   const stamp = { v: 1, id, fingerprint, sourceSeq, ts: Date.now() } as const;

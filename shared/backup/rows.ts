@@ -34,7 +34,8 @@ async function listSubjects(nc: NatsConnection, stream: string, filter: string):
     const page = Object.keys(asObject(objectIn(response, "state")["subjects"]) ?? {});
     for (const subject of page) subjects.add(subject);
     if (page.length === 0 || offset + page.length >= Number(response["total"] ?? 0)) return [...subjects];
-    // Pages of 100,000 subjects overlap, because removing a subject moves the later ones forward.
+    // Advance by half a page, so that pages overlap. A subject that is removed meanwhile shifts the later ones to lower
+    // offsets, where they would otherwise be skipped.
     offset += Math.ceil(page.length / 2);
   }
 }

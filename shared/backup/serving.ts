@@ -1,9 +1,9 @@
 /**
- * Backs up and restores the serving stream.
+ * Backs up and restores the stream in which the serving gateway stores its services and their operations.
  *
  * Invariants
- * 1. The stream is append-only, so any prefix that ends between two commits is a consistent state.
- * 2. Messages keep their positions, which identify names and inputs.
+ * 1. The stream is append-only, so any prefix that does not end inside an atomic batch is a consistent state.
+ * 2. Messages keep their stream sequences, because records use them as the ids of registered names and commands.
  * 3. Callers' keys are restored but invalid, because they belong to lifecycles that the restore retires.
  */
 import type { NatsConnection } from "@nats-io/transport-node";

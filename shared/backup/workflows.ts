@@ -73,6 +73,7 @@ export async function restoreWorkflows(
     const name = [bucket.workflow, bucket.records, bucket.admission].find(
       (each) => kvKeyOf(each, subject) !== undefined,
     );
+    // A subject outside the buckets belongs to a run's journal.
     if (name === undefined) {
       const activation = Activation.safeParse(value).data;
       if (activation !== undefined) fencingTokens.set(activation.run, activation.fencingToken);
@@ -98,6 +99,7 @@ function restoredRun({ host: _host, wake: _wake, ...run }: RunRow, journalToken 
     message: "the space was restored from a backup, so any steps that the run took after the backup will repeat",
     next: `continue with cotal run resume ${run.runId}, or cancel the run`,
   };
+  // The journal was saved after the row, so it may record a later takeover, whose token the next driver must exceed.
   const fencingToken = Math.max(run.fencingToken, journalToken);
   return { ...run, fencingToken, restored: true, ...(run.end === undefined && { paused }) };
 }

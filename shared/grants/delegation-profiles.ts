@@ -1,4 +1,4 @@
-/** NATS permissions for sessions and capability handles (§13.6). */
+/** NATS permissions for attach sessions and capability handles (§13.6). */
 import { inboxGrant, jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { EndpointName, Route, endpointSubjects } from "../protocol/endpoint/grammar.ts";

@@ -1,4 +1,7 @@
-/** Runs a program over its journal, either with a host or as a dry walk. */
+/**
+ * Runs a workflow program from its first line, replaying the steps in its journal. `execute` then continues with new
+ * steps, which a host performs. `dryWalk` stops there and reports which steps the program reached.
+ */
 import { toCotalError } from "../protocol/base/errors.ts";
 import type { Code } from "./codes.ts";
 import { diagnose } from "./diagnostics.ts";

@@ -17,6 +17,7 @@ import type {
 } from "./types.ts";
 
 const SCOPE_KINDS = new Set(["parallel", "race", "fanOut"]);
+// An orphan is a recorded step that a migration's new program does not reach. These kinds never block a migration.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask"]);
 const KEPT_ORPHANS = new Set(["turn", "call", "post"]);
 
@@ -105,7 +106,10 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   return { journal, adopted };
 }
 
-/** A refused step is performed on the next walk, under a request id of the new run. */
+/**
+ * Makes a fork spawn this agent again. The engine retries any step marked `refused`, and without the old request id it
+ * does so under a new one. `inherited` keeps the parent's result, which later recorded steps refer to.
+ */
 function toRespawn({ result = null, requestId: _id, external: _external, ...entry }: JournalEntry): JournalEntry {
   return {
     ...entry,

@@ -1,4 +1,7 @@
-/** The fixed limits of the language. The step budget and the effect ceiling are pins, so each run records its own. */
+/**
+ * The fixed limits of the workflow language. The limits on computation (`stepBudget`) and on the number of steps
+ * (`effectCeiling`) are in `pins.ts`, because each run records its own.
+ */
 export const LIMITS = {
   sourceBytes: 256 * 1024,
   /** Levels of the syntax tree. */

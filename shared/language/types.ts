@@ -12,8 +12,11 @@ export type JsonRecord = { [key: string]: Json };
 export type Pins = {
   readonly seed: string;
   readonly startedAt: number;
+  /** Units of computation between yields to the event loop. */
   readonly yieldEvery: number;
+  /** Maximum units of computation. A simple statement costs one; this does not count workflow steps. */
   readonly stepBudget: number;
+  /** Maximum number of steps in the journal. */
   readonly effectCeiling: number;
   readonly languageVersion: string;
 };
@@ -134,7 +137,7 @@ export type EffectOutcome =
   /** This host cannot perform the effect (L5016). The run stops with L5025, and a later resume tries again. */
   | { readonly status: "refused"; readonly reason: string };
 
-/** One state of a step. Readers fold entries by key, and the last one wins. */
+/** One state of a step. A step can have several entries, and the last one is its current state. */
 export type JournalEntry = {
   readonly v: 1;
   /** The order in which steps began. All entries of a step have the same number. */
@@ -161,7 +164,7 @@ export type JournalEntry = {
   readonly closed?: boolean;
   readonly startedAt: number;
   readonly endedAt?: number;
-  /** The source line. This and the following fields are additions, which other readers ignore. */
+  /** The source line. This and the following fields extend the specification's format; other readers ignore them. */
   readonly line?: number;
   /** On a spawn that a fork repeats: the parent's handle and time, which the program continues to see. */
   readonly inherited?: { readonly result: Json; readonly endedAt: number };
@@ -203,8 +206,9 @@ export type RunResult =
   | { readonly state: "completed"; readonly output: Json }
   | { readonly state: "cancelled" }
   /**
-   * `released` (L5001, L5010, L5012, L5025 and unusable journals) can be resumed. `open` lists the effects that were
-   * in progress: the host cancels them after `failed`, and only stops watching them after `released`.
+   * `released` means that the run stopped without failing and can be resumed: for example, the host unloaded it, an
+   * append failed, or the program no longer matches the journal. `open` lists the effects that were in progress. The
+   * host cancels them after `failed`, and only stops watching them after `released`.
    */
   | {
       readonly state: "failed" | "released";

@@ -1,6 +1,6 @@
 /**
- * Lists the sessions and handles that depend on a lifecycle, so that their connections can be closed with its own.
- * Each lifecycle has one bounded list of handles, and the space has one of sessions.
+ * Lists the delegations (attach sessions and capability handles) that depend on a lifecycle, so that their connections
+ * can be closed with its own. Each lifecycle has one bounded list of handles, and the space has one of sessions.
  *
  * Invariant: an entry is added before its credentials are recorded, and removed only when they can have no connections.
  */
@@ -27,8 +27,9 @@ const keyOf = (id: string): string => recordKey("delegations", { id });
 const isCurrent = ({ exp }: Delegation): boolean => exp + CLOCK_SKEW_SECONDS > Date.now() / 1000;
 
 /**
- * The name under which the broker lists the connections of a session or handle, so that closing them leaves its
- * holder's others open. Nobody has this owner in a space with sign-in.
+ * The name under which the broker lists the connections of a session or handle. It differs from the holder's name, so
+ * they can be closed without closing the holder's other connections. It cannot collide with a real actor, because no
+ * actor has `OPEN_OWNER` in a space with sign-in.
  */
 export const connectionNameOf = (source: string): Principal => ({
   owner: OPEN_OWNER,

@@ -38,7 +38,10 @@ export async function mintInstanceJwt(login: InstanceLogin, { space, limits, ...
   return jwt;
 }
 
-/** Not named after the instance, or a login that is about to be rejected would count as one of its connections. */
+/**
+ * Returns the sentinel with which an instance logs in. It does not carry the instance's name, because a login that is
+ * about to be rejected would then count as one of the instance's connections.
+ */
 export function instanceSentinel(
   space: string,
   { host, instanceId, inboxNonce, userKey, expires }: InstanceLogin,

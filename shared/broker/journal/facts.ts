@@ -66,7 +66,7 @@ export const readResult = (facts: FactReader, goal: GoalRef): Promise<ResultFact
 export const readEffect = (facts: FactReader, ref: SubmissionRef): Promise<EffectFact | undefined> =>
   readFact(facts, effectSubject(facts.space, ref), EffectFact);
 
-/** The decision on the submission that owns a goal id. */
+/** Finds the submission that reserved this goal id, and returns the decision on it. */
 export async function readGoalDecision(facts: FactReader, goal: GoalRef): Promise<DecisionFact | undefined> {
   const bind = await readFact(facts, bindSubject(facts.space, goal), BindFact);
   const decision = bind && (await readDecision(facts, { ...goal, id: bind.id }));
@@ -106,7 +106,8 @@ export async function readGoalStatus(
   if (decision.decision === "rejected") return goalStatusOf(ref.endpoint, decision);
   const { goalId } = decision.request;
   if (goalId === undefined) return goalStatusOf(ref.endpoint, decision, await readEffect(facts, ref));
-  // The result is written before the terminal row, so in this order a terminal state never lacks its result.
+  // Read the status row first. A goal's result is written before its row becomes terminal, so if the row that was read
+  // is terminal, the next read is sure to find the result.
   const { state, attempt, checkpoint, prompt } = (await readStatusRow(facts, { ...ref, goalId })).row;
   const result = await readResult(facts, { ...ref, goalId });
   return { ...goalStatusOf(ref.endpoint, decision, result), attempt, ...(result ? {} : { state, checkpoint, prompt }) };

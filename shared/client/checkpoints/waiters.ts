@@ -16,7 +16,10 @@ type Source = {
 
 type Waiter = { readonly resolve: (checkpoint: Checkpoint) => void; readonly reject: (reason: unknown) => void };
 
-/** A crashed broker can reuse sequences, so the cursor is replaced after any failure and at this age. */
+/**
+ * The cursor is a stream sequence. A broker that crashed can reuse sequences, and an old cursor would then skip
+ * settlements. So after any failure, and at this age, the poll gets a new cursor and rereads every awaited checkpoint.
+ */
 const CURSOR_AGE_MS = 120_000;
 
 export function createWaiters({

@@ -1,4 +1,7 @@
-/** The handle of one goal. It keeps no state of its own, so any process of the same actor can open another. */
+/**
+ * Builds the `Goal` object with which a caller awaits, follows, cancels or resumes one goal. It keeps no state of its
+ * own, so any process of the same actor can open another.
+ */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { backoffDelay } from "../../async/backoff.ts";
 import { GOAL_DETAIL, type GoalAnswer, type GoalArgs, GoalStatus } from "../../protocol/api/goal-shapes.ts";

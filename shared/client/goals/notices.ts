@@ -1,5 +1,6 @@
 /**
- * Receives the provisioner's notices about this caller's goals. A notice can be lost, so waiting code also polls.
+ * Receives notices: the core NATS messages with which the provisioner tells a caller that a goal's decision or result
+ * has been stored. A notice can be lost, so waiting code also polls.
  *
  * Invariant: only the provisioner can publish on a notice subject. The broker can be made to deliver other messages to
  * this subscription, but they keep their own subject or are not a valid status.

@@ -1,4 +1,7 @@
-/** Submits to any endpoint by its published contract, which comes from the registry if no instance is running. */
+/**
+ * Implements `session.goals`. It looks up an action's contract before submitting: from a running instance, or from the
+ * endpoint's stored registration if none answers.
+ */
 import { isCode } from "../../broker/errors.ts";
 import { ErrorCode, Outcome, toCotalError } from "../../protocol/base/errors.ts";
 import { type FetchArtifact, documentClosure } from "../../protocol/contract/closure.ts";
@@ -35,7 +38,8 @@ export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
         const { code, outcome } = toCotalError(thrown);
         if (code !== ErrorCode.ContractMismatch || outcome !== Outcome.NotExecuted) throw thrown;
         resolver?.forget(endpoint);
-        // The rejection is permanent for its id, so only a generated id can be tried again.
+        // The cached contract may be outdated, so submit once more. A rejected id stays rejected, so this needs a new
+        // id and is not possible if the caller chose one.
         if (submitOptions?.id !== undefined) throw thrown;
         return goals.submit(endpoint, command, args, submitOptions);
       }),

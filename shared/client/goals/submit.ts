@@ -120,6 +120,7 @@ async function awaitDecision(deps: GoalDeps, submission: Submission, deadline: n
     throw new CotalError(ErrorCode.DeadlineExceeded, "no decision arrived in time");
   } catch (thrown) {
     const cause = toCotalError(thrown);
+    // Only if the first append was refused is it certain that nothing was stored.
     if (polls === 0 && cause.outcome === Outcome.NotExecuted) throw cause;
     throw new CotalError(cause.code, `the goal ${id} may still be accepted by ${endpoint}: ${cause.message}`, {
       outcome: Outcome.Unknown,

@@ -90,7 +90,8 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
     changedAfter = position;
     const lines = run.log.filter(({ id }) => !logged.has(id));
     logged = new Set(run.log.map(({ id }) => id));
-    // A log line has the time at which the previous step ended, which is often when the next one starts.
+    // Merge steps and log lines by time. A log line has the time at which the previous step ended, which is often when
+    // the next one starts. Adding 0.5 ms sorts that start after the line.
     const events = [
       ...steps.map((step) => ({ at: step.endedAt ?? step.startedAt + 0.5, event: { kind: "step", step } as const })),
       ...lines.map(({ at, text }) => ({ at, event: { kind: "log", text } as const })),

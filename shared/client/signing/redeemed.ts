@@ -1,4 +1,7 @@
-/** The connection of a redeemed handle. It can send only what was lent, so lookups use the holder's own session. */
+/**
+ * Opens the connection on which a handle's holder uses the rights that it was lent. That connection may send only the
+ * lent commands, so contracts are looked up through the holder's own session.
+ */
 import { randomBytes } from "node:crypto";
 import { openConnection } from "../../broker/connection/connect.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../protocol/base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * One side of a session: ordered frames over two core NATS subjects, with flow control (§13.6).
+ * One side of an attach session: ordered frames over two core NATS subjects, with flow control (§13.6).
  *
  * Invariants
  * 1. At most `window` frames are sent and not yet consumed, so neither side buffers more than that.
@@ -123,6 +123,7 @@ export class FrameStream<In, Out extends object> {
     } else {
       const frame = ControlFrame.safeParse(json).data;
       if (frame?.k === "end") return this.end(frame.reason);
+      // An ack says how many frames the peer has sent, which reveals a lost frame even if no other follows it.
       if (frame?.sent !== received || frame.consumed > this.#sent) return this.end("disconnected");
       this.#acknowledged = frame.consumed;
     }

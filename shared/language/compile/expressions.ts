@@ -1,4 +1,7 @@
-/** Compiles expressions. Every call finishes before its caller continues, so `await` needs no code of its own. */
+/**
+ * Compiles a workflow's expressions to closures. Every call finishes before its caller continues, so `await` needs no
+ * code of its own.
+ */
 import type * as ast from "acorn";
 import { truncate } from "../diagnostics.ts";
 import { join } from "../library/arrays.ts";

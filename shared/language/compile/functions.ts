@@ -20,7 +20,10 @@ import {
 } from "./scope.ts";
 import { compileBlock } from "./statements.ts";
 
-/** Deeper calls continue on an empty host stack, so the call depth limit does not depend on the stack's size. */
+/**
+ * Every this many nested calls, execution continues in a microtask, which starts with an empty JavaScript stack. The
+ * call depth limit therefore does not depend on the stack's size.
+ */
 const CALLS_PER_STACK = 16;
 
 export type Main = (cotal: Value, context: Context) => Eventual<unknown>;

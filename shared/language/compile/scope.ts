@@ -113,7 +113,7 @@ type Metered<T> = (env: Env, argument?: Value) => Eventual<T>;
 
 const NODES_PER_UNIT = 8;
 
-/** Makes code count against the step budget in proportion to its size, and lets it yield first. */
+/** Charges code to the run's computation budget in proportion to its size. It may yield to the event loop first. */
 export function metered<T>(node: Node, { compiler }: Scope, compile: () => Metered<T>): Metered<T> {
   const outerNodes = compiler.nodes;
   compiler.nodes = 0;

@@ -1,4 +1,4 @@
-/** Compiles statements. */
+/** Compiles a workflow's statements to closures. */
 import type * as ast from "acorn";
 import { type Eventual, after, iterate, recover } from "../runtime/eventual.ts";
 import { ProgramError, type Value, elementsOf, equals, isRecord } from "../runtime/values.ts";
@@ -22,7 +22,7 @@ type Jump = "break" | "continue" | { readonly returned: Value };
 type Statement = Closure<Jump | undefined>;
 
 const FOREVER = { length: Infinity };
-/** An exception takes far longer than a statement. */
+/** What catching an exception costs in the run's computation budget. A simple statement costs 1. */
 const EXCEPTION_UNITS = 16;
 
 const nothing = (): undefined => undefined;
@@ -174,7 +174,8 @@ function catching<T>(body: Closure<T>, handle: (error: ProgramError, env: Env) =
         thrown.at ??= context.at;
         context.calls = calls;
         context.meter.spend(EXCEPTION_UNITS);
-        // The engine creates its messages without counting them, and the program can now keep this one.
+        // The engine's error messages are not charged to the run's memory when they are created. The program can now
+        // keep this one, so charge it here.
         const message = isRecord(thrown.value) ? thrown.value["message"] : undefined;
         if (typeof message === "string") context.meter.allocateString(message.length);
         return handle(thrown, env);

@@ -1,9 +1,9 @@
 /**
- * The agents of a run, and the rules for their turns: one at a time per agent and per worktree, and handoffs only
- * within the run and the worktree.
+ * The agents of a run, and the rules for their turns. Only one turn runs at a time per agent and per Git worktree. A
+ * turn may hand off (name the agent that should continue) only to an agent of the same run and worktree.
  *
- * A fork spawns new agents, but its recorded steps name the parent's. So the program keeps the parent's handles, and
- * ids are translated on their way to the host.
+ * A fork spawns new agents, but the steps that it copied name the parent run's agents. So the program keeps seeing the
+ * parent's agent ids, which are replaced with the new ones in each request to the host.
  */
 import { deferred } from "../../async/deferred.ts";
 import type { Json } from "../../protocol/base/canonical.ts";

@@ -1,4 +1,7 @@
-/** A branch: one sequential thread of a program, with its own clock, step counters and random draws. */
+/**
+ * A branch: one sequential thread of a program, with its own clock, step counters and random numbers. All branches of
+ * one execution of the program share a `Walk`.
+ */
 import { toCotalError } from "../../protocol/base/errors.ts";
 import { isCode } from "../codes.ts";
 import { type Position, truncate } from "../diagnostics.ts";
@@ -33,7 +36,7 @@ export class Branch implements Context {
   draws = 0;
   /** The `seq` of this branch's latest step. */
   lastSeq = -1;
-  /** True inside a scope that had settled before this walk. */
+  /** True inside a scope that the journal records as finished, where no new step may start. */
   replaying = false;
   cancelled = false;
   /** Interrupts whatever the branch is waiting for. */

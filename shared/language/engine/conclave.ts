@@ -11,6 +11,7 @@ export async function runConclave(args: Arguments, branch: Branch): Promise<Valu
   const step = new Step("conclave", args, branch);
   if (!step.settled && step.entry?.result === undefined) await open(step);
   const { settled } = step;
+  // There is no body to replay if the channel never opened or the step was cancelled.
   if (settled && (settled.result === undefined || settled.status === "cancelled")) {
     branch.walk.trace?.skipped.add(step.key);
     return step.deliver(settled);

@@ -63,7 +63,8 @@ function prepare({ branch: { walk }, key }: Step, request: EffectRequest): Promi
   walk.assertRunning();
   try {
     const preparing = walk.host.prepare?.(request);
-    // The extra handler covers a host that halts the walk from within `prepare`.
+    // If the host stops the run from within `prepare`, `callHost` throws without awaiting this promise. Its rejection
+    // would then be unhandled.
     preparing?.catch(() => undefined);
     return preparing && walk.callHost(key, () => preparing);
   } catch (cause) {

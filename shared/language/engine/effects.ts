@@ -13,6 +13,7 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   const step = new Step(kind, args, branch);
   const { settled, entry } = step;
   if (settled) return step.deliver(settled);
+  // A fork has yet to repeat this spawn. A replay that performs nothing (`trace`) continues with the parent's result.
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => (kind === "turn" || kind === "ask" ? takeTurn(step) : performAndRecord(step)));
 }
@@ -76,6 +77,7 @@ async function takeTurn(step: Step): Promise<Value> {
   const { ready, leave } = agents.enqueue(agent);
   try {
     await branch.untilCancelled(ready);
+    // In a cancelled branch this only cancels the step, so it needs no worktree.
     if (branch.cancelled) return await performAndRecord(step);
     const refusal = agents.beginTurn(agent);
     return refusal ? record(step, refusal) : await performAndRecord(step).finally(() => agents.endTurn(agent));

@@ -1,5 +1,5 @@
 /**
- * `parallel`, `race` and `fanOut`.
+ * Runs `parallel`, `race` and `fanOut`: the scopes, whose branches run concurrently.
  *
  * Invariants
  * 1. A scope ends only after all its branches have, so nothing that it started is still running.
@@ -22,6 +22,7 @@ import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branc
 import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
 
+/** The code and arguments of one branch. */
 type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
 type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Json> };
 type Results = (readonly [key: string, value: Json])[];
@@ -162,7 +163,10 @@ function decide(step: Step, arms: readonly Arm[], ended: Ended[]): Ended[] {
   return [first];
 }
 
-/** Ignores white space and the order of the branches. */
+/**
+ * Hashes the source of a race's losing branches. A replay does not run them, so this is how it detects a change. White
+ * space and the order of the branches are ignored.
+ */
 function digestBodies(arms: readonly Arm[], branch: Branch): string {
   const bodies = arms.map(({ key, body }) => {
     branch.meter.allocateString(body.source.length);
@@ -192,7 +196,10 @@ async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Pr
   return ended;
 }
 
-/** Lets a dry walk account for the steps of the branches that a replay leaves out. */
+/**
+ * In a dry walk (a replay that only inspects the journal), notes the losing branches as skipped, so that a migration
+ * does not report their steps as removed. With `enterLosers` it also replays them, to recover their steps' inputs.
+ */
 async function traceLosers(step: Step, losers: readonly Arm[]): Promise<void> {
   const { trace, lastSeqByPath } = step.branch.walk;
   if (trace === undefined) return;

@@ -56,7 +56,7 @@ export class Step {
     branch.walk.trace?.reached.set(this.key, { line: this.line, input });
   }
 
-  /** The final entry, if there is one. A refused step is not final. */
+  /** The final entry, if there is one. A step that the host refused is not final: a resume tries it again. */
   get settled(): JournalEntry | undefined {
     return this.entry?.state === "settled" && this.entry.status !== "refused" ? this.entry : undefined;
   }
@@ -71,7 +71,10 @@ export class Step {
     return child;
   }
 
-  /** Returns a promise if the step must wait before it does anything new. In a dry walk it never resolves. */
+  /**
+   * Returns a promise if the step must wait before it starts an effect: after a resume, a step inside a scope waits
+   * until all branches have replayed. In a dry walk, which only inspects the journal, the promise never resolves.
+   */
   readyToAct(): Promise<void> | undefined {
     const { walk } = this.branch;
     if (walk.trace && this.branch.cancelled) throw CANCELLED;

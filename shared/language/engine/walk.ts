@@ -42,7 +42,10 @@ export class Walk {
   /** The effects that may be active at the host, by key. */
   readonly open = new Map<string, EffectRequest>();
   readonly performing = new Set<EffectRequest>();
-  /** Releasing a run during a call would leave the call's outcome unknown, so such a run may use the reserve. */
+  /**
+   * A run that is refused memory is stopped and resumed later. During an endpoint call that would leave the call's
+   * outcome unknown, so such a run may also use the process's memory reserve.
+   */
   readonly memory = new MemoryShare(() => [...this.open.values()].some(({ kind }) => kind === "call"));
   readonly halted = deferred<void>();
   haltedBy: Halt | undefined;
@@ -105,7 +108,7 @@ export class Walk {
     }
   }
 
-  /** Invariant 3. */
+  /** Resolves once all branches have replayed their recorded steps (invariant 3). */
   replayed(): Promise<void> {
     return (this.#replayed ??= this.allBlocked());
   }

@@ -48,6 +48,7 @@ function growing(name: string, resultLength: (self: string, count: number) => nu
   const method = native(name);
   return (self, args, context) => {
     const length = resultLength(self, toNumber(args[0], context));
+    // Above the limit, `allocateString` throws. An infinite length is left to the method's own range error.
     if (length > LIMITS.stringLength && length !== Infinity) context.meter.allocateString(length);
     return method(self, args, context);
   };

@@ -22,7 +22,7 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context): 
     throw fault("L3041", `${path.join(".")} is not valid Unicode`);
   }
   if (value === null || typeof value === "boolean") return value;
-  // JSON has no negative zero, so a replay would see 0.
+  // Adding 0 turns -0 into 0, which is what a replay would read from the journal.
   if (typeof value === "number" && Number.isFinite(value)) return value + 0;
   if (isPrimitive(value)) throw fault("L3041", `${path.join(".")} is ${value}, which is not JSON`);
   if (value instanceof Fn) throw fault("L3042", `${path.join(".")} is a function, which is not JSON`);

@@ -6,8 +6,10 @@
  * 2. The total exceeds the limit of one run, so a run that was refused succeeds once others have finished.
  */
 const MIB = 1024 * 1024;
+/** Each program may use this much without counting against the total (invariant 1). */
 const UNCOUNTED_BYTES = 2 * MIB;
 const TOTAL_BYTES = 384 * MIB;
+/** Extra memory for programs that cannot safely be stopped at the moment, as decided by `mayUseReserve`. */
 const RESERVE_BYTES = 128 * MIB;
 
 let usedBytes = 0;

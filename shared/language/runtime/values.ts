@@ -112,6 +112,7 @@ export function created<T extends Value[] | ValueRecord>(value: T, context: Cont
   return value;
 }
 
+/** Whether the current branch created the value, and so may change it (invariant 3). */
 export const isOwned = (value: object, { depth }: Context): boolean =>
   depth === 0 || (creationDepth.get(value) ?? 0) >= depth;
 

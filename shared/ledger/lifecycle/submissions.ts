@@ -1,8 +1,10 @@
 /**
- * Obligations of submissions that target a lifecycle (§13.4). `obligations.ts` explains the race with retirement.
+ * Keeps a submission from being accepted unnoticed while the actor that it targets is being retired (§13.4). Before
+ * accepting, the canonicalizer writes a `provisional` obligation row, which the retirement will find.
  *
- * Invariant: the decision fact settles the race, and the row only follows it. A retirement that finds a `provisional`
- * row creates a rejection, so a canonicalizer that was delayed for any length of time can no longer accept.
+ * Invariant: the submission's decision, which can be created only once, settles the race, and the row only copies it. A
+ * retirement that finds a `provisional` row tries to create a rejection, so a canonicalizer that was delayed for any
+ * length of time can no longer accept.
  */
 import { type FactWriter, createFact } from "../../broker/journal/facts.ts";
 import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
@@ -35,6 +37,7 @@ export async function admitSubmission(
   if (mappingRevision === undefined) return undefined;
   const row = { v: 1, state: "provisional", decision: "epf", opId: ref.id, fingerprint, sourceSeq, route } as const;
   await createOrRead(ledger, "records", keyOf(ref, target), ObligationRow, { ...row, mappingRevision });
+  // Read the head again: a retirement that began before the row was written may have missed the row.
   return activeHeadRevision(ledger, target, target.lifecycleUid);
 }
 
@@ -61,7 +64,7 @@ export async function closeObligation(ledger: LedgerStore, ref: SubmissionRef, f
   if (row?.value.state === "accepted") await trySetState(ledger, key, row, "terminal");
 }
 
-/** Settles either kind of obligation during a retirement. */
+/** Settles an obligation during a retirement. It is for either a KV write (`self`) or a submission. */
 export function settleObligation(ledger: LedgerStore, facts: FactWriter): Settle {
   return async (key, row: Row<ObligationRow>) => {
     if (row.value.decision === "self") return settleSelf(ledger)(key, row);

@@ -75,9 +75,10 @@ export function isOpenFor(gate: EndpointGateRow | undefined, login: InstanceLogi
 /** Until when the credential works even if it is revoked, in Unix seconds. 0 if revocation takes effect at once. */
 export function directExpiry(credential: EndpointCredentialRow, login: InstanceLoginRow | undefined): number {
   if (login === undefined) return credential.exp;
-  // The takeover that ended its epoch has already waited for it.
+  // The takeover that ended this credential's epoch has already waited for it to expire.
   if (credential.processEpoch < login.epoch) return 0;
-  // An earlier version issues direct JWTs and does not update the login row.
+  // An earlier version of Cotal issues JWTs that bypass the callout, and does not update the login row. If the row does
+  // not describe this credential, assume that it is one of those.
   const isCovered = credential.credentialId === login.userKey && credential.exp <= login.expires;
   return isCovered ? login.directExpires : credential.exp;
 }

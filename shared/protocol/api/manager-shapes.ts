@@ -43,7 +43,7 @@ export const SpawnArgs = z.strictObject({
 });
 export type SpawnArgs = z.infer<typeof SpawnArgs>;
 
-/** The last three are final: despawned, could not start, and crashed too often. */
+/** The last three are final: `stopped` (despawned), `failed` (could not start) and `escalated` (crashed too often). */
 export const AgentState = z.enum([
   "starting",
   "idle",

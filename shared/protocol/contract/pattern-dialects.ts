@@ -1,4 +1,7 @@
-/** Reads the common syntax that is outside strict ECMA-262 or RE2. Pydantic copies patterns into schemas as written. */
+/**
+ * Rewrites the regular expressions in JSON Schemas into forms that strict ECMA-262 and the RE2 engine accept. Tools
+ * such as Pydantic copy patterns into schemas as written, with syntax such as `(?i)`, `\A` and lookaheads.
+ */
 
 const CATEGORIES: ReadonlyMap<string, string> = new Map(
   Object.entries({

@@ -1,6 +1,6 @@
 /**
- * Checks a value against a published schema, where the endpoint also validates it. A value that is too large to check
- * within the CPU budget therefore passes.
+ * Checks a value against a published schema. The endpoint validates the value too, so one that is too large to check
+ * within the CPU budget passes here.
  */
 import { CotalError } from "../base/errors.ts";
 import type { CompiledSchema, Problem } from "./compile.ts";

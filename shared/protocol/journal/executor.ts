@@ -23,7 +23,10 @@ export const Work = z.object({
 });
 export type Work = z.infer<typeof Work>;
 
-/** Also the payload of a signal, which asks an executor to check this work and to say whether it is running it. */
+/**
+ * Identifies work as a string. The provisioner sends it to an executor's `signal` subject, to ask whether it is running
+ * that work and to make it send a `check` request.
+ */
 export const workKey = ({ owner, actor, uid, id, sourceSeq }: Work): string =>
   `${owner}.${actor}.${uid}.${id}.${sourceSeq}`;
 
@@ -54,7 +57,9 @@ export const Instruction = z.object({
   next: z.enum(["run", "cancel", "done", "drop", "retry"]),
   error: GoalError.optional(),
   attempt: count.optional(),
-  /** The time left until the readiness deadline. */
+  /**
+   * When to send the next `check`: the time left until the action's `readinessDeadlineMs`, by which it must succeed.
+   */
   checkInMs: count.optional(),
 });
 export type Instruction = z.infer<typeof Instruction>;

@@ -30,7 +30,8 @@ export function fingerprintOf(address: Address, body: Readonly<Record<string, un
     outputDigest,
     target: isObject(target) ? { actor, lifecycleUid, mappingRevision, owner } : undefined,
   });
-  // `args` sorts first. It is written separately, because only its names are usually out of order.
+  // Splice `args` in at the front, where it sorts. Its keys are often unsorted, and serialising it separately lets the
+  // other fields take the fast path of `canonicalText`.
   return digestOf(args === undefined ? others : `{"args":${canonicalText(args)},${others.slice(1)}`);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The records through which managers coordinate (§13.7): `epname` gives a name to one agent, and `goaleff` gives a
- * spawn goal to one manager. Neither is ever deleted.
+ * The rows through which managers coordinate (§13.7). A `NameRow` (record kind `epname`) reserves a name for one agent,
+ * and a `LaunchRow` (`goaleff`) assigns a spawn goal to one manager. Neither is ever deleted.
  */
 import { z } from "zod";
 import { SpawnArgs } from "../api/manager-shapes.ts";
@@ -90,7 +90,9 @@ export type LaunchChange =
   | { readonly phase: "launching"; readonly addr: z.infer<typeof Address> }
   | { readonly phase: "launched" | "settled" };
 
-/** Returns the changed row, or `undefined` if not allowed. Another instance than the executor may only settle. */
+/**
+ * Returns the changed row, or `undefined` if not allowed. A manager (`by`) other than the executor may only settle it.
+ */
 export function changeLaunch(row: LaunchRow, change: LaunchChange, by: string, ts: number): LaunchRow | undefined {
   const isAllowed = LAUNCH_TRANSITIONS[row.phase].some((phase) => phase === change.phase);
   if (!isAllowed || (by !== row.executor.instanceId && change.phase !== "settled")) return undefined;

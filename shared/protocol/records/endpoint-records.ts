@@ -18,7 +18,7 @@ export type RecordRef = { readonly endpoint: string; readonly kind: string; read
 export const SpecRow = z.object({ v: z.literal(1), uid: z.string(), value: z.unknown() });
 export const StatusRow = SpecRow.extend({ observedSpecRevision: z.int().nonnegative() });
 
-/** Matches one half of every custom record. */
+/** Matches either the spec or the status key of every record that an endpoint declares. */
 export const customRecordFilter = (half: RecordHalf): string => `*.record.*.*.${half}`;
 
 /** Matches every key that a client can watch. */

@@ -1,3 +1,4 @@
+/** Limits the nesting of the JSON values that endpoints store. */
 import { MAX_DEPTH, nonJsonPath } from "../base/canonical.ts";
 import { badRequest } from "../base/errors.ts";
 

@@ -49,7 +49,7 @@ export const RunStatus = Driver.extend({
   v: z.literal(1),
   observedSpecRevision: count,
   state: z.enum(["running", "released", "completed", "failed"]),
-  /** The highest journal ordinal known to be stored. A journal that ends below it has lost records. */
+  /** The highest journal record number (`n`) known to be stored. A journal that ends below it has lost records. */
   journalHigh: z.int().min(-1),
   at: count,
 });

@@ -1,4 +1,7 @@
-/** Rows of the workflow bucket, which holds what the wire records of a run have no fields for. */
+/**
+ * Keys and rows of the workflow bucket. It holds what hosts need beyond the specification's run records (`records.ts`):
+ * which host drives each run, and programs, outputs, logs and schedules.
+ */
 import { z } from "zod";
 import { digestHex } from "../base/canonical.ts";
 import { idToken } from "./records.ts";
@@ -7,7 +10,10 @@ import { RunError, RunLogLine, RunSummary, Schedule } from "./shapes.ts";
 const count = z.int().nonnegative();
 
 export const workflowKey = {
-  /** What a backup includes. Chunks are left out, because they name stream sequences that a restore changes. */
+  /**
+   * What a backup includes. Chunks, which are compressed copies of parts of a journal, are left out, because they name
+   * stream sequences that a restore changes.
+   */
   families: ["state.*", "data.>", "start.*", "schedule.>"],
   states: "state.*",
   state: (runId: string) => `state.${idToken(runId)}`,
@@ -32,7 +38,7 @@ export const Watch = z.object({
 });
 export type Watch = z.infer<typeof Watch>;
 
-/** A condition that holds from the time `at`, or once any watched message exists. */
+/** When a waiting run must be loaded again: at the time `at`, or once any watched message exists. */
 export const Wake = z.object({ at: z.number().optional(), watches: z.array(Watch).optional() });
 export type Wake = z.infer<typeof Wake>;
 

@@ -22,7 +22,7 @@ export type InvocationArgs = z.infer<typeof InvocationArgs>;
 
 export const InvocationReply = z.strictObject({ result: hex });
 
-// The named capability keeps these commands out of the grant that callers hold for the endpoint.
+// These commands need their own capability, so an actor that is granted the endpoint cannot call them directly.
 const common = { class: "ephemeral", effect: "write", capability: "ingress", input: InvocationArgs } as const;
 
 export const APPLICATION_CLUSTER = defineCluster({

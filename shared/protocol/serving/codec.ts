@@ -1,5 +1,6 @@
 /**
- * Building blocks of the SV1 binary encoding. `records.ts` combines them into the actual layouts.
+ * Building blocks of SV1, the binary encoding of Serving's signed requests and stored records. `records.ts` combines
+ * them into the actual layouts.
  *
  * Invariants
  * 1. Each value has exactly one encoding. Decoding rejects unknown tags, out-of-range values and trailing bytes.

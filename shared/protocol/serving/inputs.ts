@@ -1,4 +1,7 @@
-/** Parses a service's stored inputs, and says which records are needed to handle each. */
+/**
+ * Parses a Serving service's inputs: the commands that were stored in the serving stream for it to handle in order.
+ * Also says which records are needed to handle each.
+ */
 import { decode } from "./codec.ts";
 import { type Key, servingKey } from "./keys.ts";
 import { Command, type Operation, SignedSend } from "./records.ts";
@@ -7,7 +10,7 @@ import type { Origin } from "./subjects.ts";
 
 export type Input = {
   readonly position: number;
-  /** Taken from the stored subject, never from the frame. */
+  /** The sender. It is taken from the stored subject, never from the message's bytes (`frame`). */
   readonly origin: Origin;
   readonly frame: Uint8Array;
   /** Absent if the frame is malformed. `cause` then says why. */

@@ -1,4 +1,4 @@
-/** The keys of SV1 records. */
+/** The keys under which a Serving service's records are stored. `records.ts` defines their binary (SV1) layouts. */
 import { type Codec, decode } from "./codec.ts";
 import { Active, Binding, Configuration, Operation, Policy, Rejection } from "./records.ts";
 

@@ -1,9 +1,10 @@
 /**
- * The state machine of a service: what each input changes. The owner commits the changes atomically.
+ * The state machine of a Serving service: what each input (a stored command) changes. The one process that handles the
+ * service's inputs commits the changes atomically. `records.ts` defines the records and terms.
  *
  * Invariants
- * 1. An operation has a slot exactly while it is pending, and its wait ends once.
- * 2. A handler makes all its checks before its first change, so a rejected input writes only its evidence.
+ * 1. An operation is in `slots`, the calls that await a reply, exactly while it is pending. Its wait ends once.
+ * 2. A handler makes all its checks before its first change, so a rejected input writes only a `Rejection`.
  * 3. An existing operation is recognised before the binding is checked, so retries work after the binding changes.
  */
 import type { Input } from "./inputs.ts";
@@ -39,7 +40,7 @@ type Result = Rejected | undefined;
 
 const reject = (reason: RejectionReason, witness: Witness = { kind: "none" }): Rejected => ({ reason, witness });
 
-/** Applies an input. If it is rejected, records the evidence and returns the reason. */
+/** Applies an input. If it is rejected, records a `Rejection` and returns the reason. */
 export function handleInput(proposal: Proposal, input: Input): RejectionReason | undefined {
   const { command, origin, position, frame, cause = "" } = input;
   const rejected = command === undefined ? reject("malformed") : dispatch(proposal, input, command);
@@ -54,7 +55,7 @@ export function handleInput(proposal: Proposal, input: Input): RejectionReason |
   return rejected.reason;
 }
 
-/** Ends a wait that is long past its deadline, without an input from the observer. */
+/** Ends a wait that is long past its deadline, when no `timeout` input has arrived for it. */
 export function forceTimeout(proposal: Proposal, slot: Invocation): void {
   endWait(proposal, slot, { phase: "timed_out" });
 }
@@ -72,6 +73,7 @@ function describe(command: Command | undefined): Pick<Rejection, "family" | "sub
 function dispatch(proposal: Proposal, input: Input, command: Command): Result {
   const { administrator, observer } = proposal.configuration;
   const { principal, sequence } = input.origin;
+  // Only a caller's signed request has a `sequence`. Callers may send these two commands and no others.
   if (command.kind === "submit" || command.kind === "cancel") {
     return sequence === undefined ? reject("unauthorized") : handleCaller(proposal, input, command);
   }
@@ -230,7 +232,7 @@ export function nextPolicy(current: Policy | undefined, change: CommandOf<"polic
   return { revision: expectedRevision + 1, command, read, activeLimit, credential, epoch, previousKey };
 }
 
-/** Keeps the commitment, so that the operation can never be admitted again. */
+/** Discards a finished operation's result. Its id and digest stay, so that it can never be admitted again. */
 function expire(proposal: Proposal, { position }: Input, { principal, operation }: CommandOf<"expire">): Result {
   const key = servingKey.operation(principal, operation);
   const current = proposal.get(key);

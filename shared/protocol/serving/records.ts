@@ -1,8 +1,12 @@
 /**
- * The layout of every SV1 record. The order of fields, variants and enum values is the wire order.
+ * The layout of every record in SV1, the binary encoding of Serving. The order of fields, variants and enum values is
+ * the wire order. Principals, services and applications appear as the numbers under which their names are registered.
+ * Times are epoch milliseconds.
  *
- * Principals, services and applications appear as numbers from the name registry. An input is identified by its
- * position in the space's serving stream. Times are epoch milliseconds.
+ * An input is a command stored in the space's serving stream, and is identified by its position there. A service's
+ * owner is the one process that handles its inputs and commits the resulting records. Its application is the endpoint
+ * that runs operations, and its observer is the loop that reports passed deadlines as inputs. A commitment is the
+ * SHA-256 digest of a command.
  */
 import { hash } from "node:crypto";
 import * as c from "./codec.ts";
@@ -122,6 +126,7 @@ export const Active = c.record(
     inputs: u64,
     /** No operation has a higher ID. IDs usually increase, so this saves most checks for a duplicate. */
     highestOperation: u64,
+    /** One call to the application for each pending operation. */
     slots: c.list(Invocation, MAX_ACTIVE),
     /** The calls that this commit cancelled. */
     cancelled: c.list(Invocation, MAX_COMMIT_INPUTS),

@@ -1,4 +1,4 @@
-/** Converts stored records to the JSON that callers see, with their diagnostics. */
+/** Converts Serving's stored records to the JSON that HTTP callers see. */
 import type { Diagnostic, Discovery, Disposition, OperationStatus, Receipt } from "./http-shapes.ts";
 import { type Binding, type Configuration, DEFINITION, type Operation, type Phase, type Rejection } from "./records.ts";
 import { refuse } from "./refusals.ts";
@@ -41,7 +41,7 @@ export function statusOf(
   };
 }
 
-/** Names only the stage that `status` proves. */
+/** Reports how far a command has got. Without a `status`, it is only known to be stored. */
 export function receiptOf(input: number, status?: OperationStatus): Receipt {
   if (status === undefined) return { stage: "ingress_accepted", input };
   return { stage: status.phase === "completed" ? "completed" : "service_admitted", input, status };

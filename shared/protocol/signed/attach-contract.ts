@@ -5,7 +5,10 @@ import { USER_NKEY } from "../base/grammar.ts";
 import { defineCluster } from "../contract/declare.ts";
 import { SessionGrant } from "./sessions.ts";
 
-/** The grant is already redeemed. Connect with `sentinel` and the key, or present the grant at the token exchange. */
+/**
+ * The session is already open. To join it, connect with `sentinel` and the request's `userKey`, or present `grant` at
+ * the token exchange.
+ */
 export const AttachAnswer = z.object({ agent: AgentInfo, grant: SessionGrant, sentinel: z.string() });
 export type AttachAnswer = z.infer<typeof AttachAnswer>;
 

@@ -1,4 +1,4 @@
-/** Contracts of the commands for sessions and capability handles. */
+/** Contracts of the commands for attach sessions and capability handles. */
 import { z } from "zod";
 import { COMMAND_TOKEN, USER_NKEY } from "../base/grammar.ts";
 import { defineCluster } from "../contract/declare.ts";

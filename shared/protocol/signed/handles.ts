@@ -71,7 +71,7 @@ export const Handle = z
     nbf: UnixSeconds.optional(),
     exp: UnixSeconds,
     parentDigest: z.string().regex(DIGEST).optional(),
-    /** Otherwise the handle is live: it is valid only at its holder's `epoch`. */
+    /** A sturdy handle survives a change of its holder's epoch. Any other is live: it is valid only at `epoch`. */
     sturdy: z.boolean(),
     epoch: z.int().nonnegative().optional(),
     sig: Signature,

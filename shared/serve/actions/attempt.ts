@@ -104,7 +104,7 @@ export class Attempt {
     this.#follow(instruction);
     if (!this.#enter("running")) return;
     const outcome = await this.#invoke(instruction.attempt ?? this.delivery.deliveryCount);
-    // During shutdown, an error is probably caused by the shutdown.
+    // During shutdown, an error is probably caused by the shutdown. Do not commit it, so that the goal is run again.
     if ((outcome.state !== "succeeded" && this.#deps.isStopping()) || !this.#enter("committing")) return;
     if (this.#events.size > 0) await Promise.all(this.#events);
     this.#follow(await this.#deps.link.ask({ op: "finish", work: this.delivery.work, outcome }));
@@ -200,6 +200,7 @@ export class Attempt {
       if (this.#phase === "running") this.#deps.onChange(this);
       return this.check();
     };
+    // Throws if the token is not valid in a subject.
     if (wait.checkpoint !== undefined) writeToken("token", wait.checkpoint);
     this.#waits.add(wait);
     void report();

@@ -36,7 +36,8 @@ export async function awaitCheckpoint<T>(
     const { data, error } = await parseIncoming(schema, value);
     const issue = error?.issues[0];
     if (issue === undefined) return data as T;
-    // The provisioner cannot check refinements, so it has stored this answer. Ask again, with the same deadline.
+    // The provisioner checks answers only against the JSON Schema, which lacks Zod's refinements, so this invalid
+    // answer has settled the checkpoint. Ask again at a new one, with the same deadline.
     const reason = `The last answer was refused (${formatPath("value", issue.path)}: ${issue.message}).`;
     question = `${prompt}\n${reason}`.slice(0, MAX_PROMPT_LENGTH).toWellFormed();
     token = derivedId([token]);
@@ -66,7 +67,8 @@ async function settled(
       checkpoint = await goal.waitFor(client.wait(token, goal.signal), { checkpoint: token, prompt });
     }
   } catch (thrown) {
-    // A goal that only moves to another process keeps its checkpoint. One that is not cancelled here expires later.
+    // Cancel the checkpoint only if the goal has ended. `unavailable` means that the goal moves to another process,
+    // which will wait at the same checkpoint. If cancelling fails, the checkpoint expires at its deadline.
     const reason: unknown = goal.signal.reason;
     const hasEnded = reason instanceof CotalError && reason.code !== ErrorCode.Unavailable;
     if (hasEnded) await client.cancel(token).catch(() => undefined);

@@ -77,6 +77,7 @@ export class GoalExecutor {
     const { space, endpoint, link } = this.#deps;
     if (this.#stopping !== undefined || nc.isClosed() || nc.isDraining()) return;
     link.use(nc);
+    // The provisioner sends a work key here. Echoing it confirms that this process is running that work.
     const { signal } = executorSubjects(space, this.#deps);
     nc.subscribe(signal, {
       callback: (error, message) => {

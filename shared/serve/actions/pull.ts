@@ -1,6 +1,6 @@
 /**
- * Pulls an endpoint's decisions on one connection. The store account answers each pull with a single message, so a
- * backlog is fetched with several pulls at once.
+ * Pulls the decisions on an endpoint's submissions, on one connection. Pulls cross from the front account to the store
+ * account, which allows only one reply per request, so a backlog is fetched with several pulls at once.
  *
  * Invariant: a pull outlives its connection, and work sent to a dead pull waits for redelivery. Pulls therefore expire
  * quickly, and `stop` waits for them.

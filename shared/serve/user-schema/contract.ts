@@ -7,8 +7,10 @@ import { type Validators, createValidators } from "../../protocol/contract/valid
 import { permissiveSchema, standardSchema } from "./publish.ts";
 
 /**
- * The input of an action is published in permissive form, because it is validated even while no instance is running.
- * Every other schema keeps its standard form, and is listed as approximate if that rejects too much.
+ * Zod's standard JSON Schema can reject values that the Zod schema accepts, as with `z.coerce`. The provisioner
+ * validates an action's input with the published schema alone, so that input is published in a permissive form. Every
+ * other schema keeps its standard form. If that may reject too much, it is listed as approximate, and callers skip
+ * their own check.
  */
 export function compileUserContract(
   clusters: readonly ClusterDeclaration[],

@@ -77,7 +77,7 @@ function widen(schema: Schema, json: JsonSchema): void {
   if (definition.type === "record" && mayBeAbsent(definition.valueType)) delete json.required;
   if (definition.type === "tuple" && definition.items.some(mayBeAbsent)) delete json.minItems;
   if (!acceptsMore(schema)) return;
-  // The first alternative is kept to show callers the intended form.
+  // `{}` accepts anything. The original constraints stay as the first alternative, to show callers the intended form.
   const constraints = Object.entries(json).filter(([name]) => keyword(name)?.annotation !== true);
   for (const [name] of constraints) delete json[name];
   json.anyOf = [Object.fromEntries(constraints), {}];
