@@ -10,6 +10,7 @@
 import { randomBytes } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { OperatorReport } from "../../cli/console/messages.ts";
+import { isCode } from "../../shared/broker/errors.ts";
 import type { Attachment } from "../../shared/client/agents/index.ts";
 import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/client/index.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
@@ -21,6 +22,8 @@ export type Login = {
   readonly auth: "user" | "static" | "open";
   /** Open terminals, by the id that the page chose. */
   readonly terminals: Map<string, Attachment>;
+  /** Streaming responses, including those that are still opening. Signing out aborts them. */
+  readonly streams: Set<AbortController>;
   readonly operatorReport?: () => Promise<OperatorReport>;
   readonly onSignOut?: () => void;
 };
@@ -28,6 +31,7 @@ export type Login = {
 export type BrowserKeys = { readonly cookie: string; readonly key: string };
 
 const MAX_LOGINS = 256;
+const MAX_LOGINS_PER_ACTOR = 8;
 const MAX_CONNECTING = 16;
 const MAX_BROWSERS_PER_LOGIN = 32;
 const CONNECT_MS = 20_000;
@@ -57,7 +61,9 @@ export class Logins {
     this.#connecting += 1;
     const connection = await openSession(this.#settings, credentials).finally(() => (this.#connecting -= 1));
     const auth = credentials.kind === "static" || credentials.kind === "open" ? credentials.kind : "user";
-    const login: Login = { ...connection, ...hooks, auth, terminals: new Map() };
+    const login: Login = { ...connection, ...hooks, auth, terminals: new Map(), streams: new Set() };
+    const own = [...this.#open.keys(), login].filter(({ session }) => session.me.id === login.session.me.id);
+    for (const oldest of own.slice(0, -MAX_LOGINS_PER_ACTOR)) void oldest.session.close();
     const max = MAX_BROWSERS_PER_LOGIN;
     this.#open.set(login, { links: new LRUCache({ max, ttl: LINK_MS }), browsers: new LRUCache({ max }) });
     void login.session.closed.then(() => this.#open.delete(login));
@@ -71,14 +77,19 @@ export class Logins {
     return `#link=${token}`;
   }
 
-  redeem(token: string): BrowserKeys {
-    const access = [...this.#open.values()].find(({ links }) => links.has(token));
+  /** Refuses to change who a signed-in browser is, because anyone can send its user a link. */
+  redeem(token: string, current: BrowserKeys): BrowserKeys {
+    const [login, access] = [...this.#open].find(([, { links }]) => links.has(token)) ?? [];
     if (access === undefined)
       throw notExecuted(
         ErrorCode.Expired,
         "this link has been used or has expired",
         "press Enter in cotal console for another",
       );
+    const previous = this.#find(current);
+    if (previous !== undefined && previous.session.me.id !== login?.session.me.id) {
+      throw notExecuted(ErrorCode.Conflict, "this link is for another actor", "sign out first if you want to use it");
+    }
     access.links.delete(token);
     const keys = { cookie: newSecret(), key: newSecret() };
     access.browsers.set(browserId(keys), true);
@@ -86,14 +97,19 @@ export class Logins {
   }
 
   require(keys: BrowserKeys): Login {
-    for (const [login, { browsers }] of this.#open) if (browsers.get(browserId(keys))) return login;
-    throw signedOutError();
+    const login = this.#find(keys);
+    if (login === undefined) throw signedOutError();
+    return login;
+  }
+
+  #find(keys: BrowserKeys): Login | undefined {
+    return [...this.#open].find(([, { browsers }]) => browsers.get(browserId(keys)))?.[0];
   }
 
   signOut(keys: BrowserKeys): void {
     const login = this.require(keys);
     this.#open.get(login)?.browsers.delete(browserId(keys));
-    for (const terminal of login.terminals.values()) void terminal.close();
+    for (const stream of login.streams) stream.abort();
     login.onSignOut?.();
   }
 
@@ -122,5 +138,11 @@ async function openSession(
     },
     ...(servers.some((server) => server.startsWith("tls:")) && { tls: {} }),
   }).finally(() => clearTimeout(timer));
+  // The client states `session.me`. The broker denies any call under a false name, even while the daemons are down.
+  await session.space().catch(async (thrown: unknown) => {
+    if (!isCode(thrown, ErrorCode.PermissionDenied)) return;
+    await session.close();
+    throw thrown;
+  });
   return { session, isConnected: () => isConnected };
 }

@@ -87,16 +87,21 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string): voi
     cookie: readCookie(request, origin(), "session"),
     key: String(request.headers["x-console-key"]),
   });
-  app.post("/api/redeem", async ({ body }, reply) => {
-    const { cookie, key } = logins.redeem(z.object({ token: z.string() }).parse(body).token);
+  app.post("/api/redeem", async (request, reply) => {
+    const { cookie, key } = logins.redeem(z.object({ token: z.string() }).parse(request.body).token, keysOf(request));
     setCookie(reply, origin(), "session", cookie);
     return { key };
   });
   app.post("/api/signOut", async (request) => logins.signOut(keysOf(request)));
   app.post("/api/terminal", async (request, reply) => {
+    const login = logins.require(keysOf(request));
     const closed = new AbortController();
-    reply.raw.once("close", () => closed.abort());
-    const lines = await openTerminal(logins.require(keysOf(request)), request.body, closed.signal);
+    login.streams.add(closed);
+    reply.raw.once("close", () => {
+      login.streams.delete(closed);
+      closed.abort();
+    });
+    const lines = await openTerminal(login, request.body, closed.signal);
     return reply.type("application/x-ndjson").header("x-accel-buffering", "no").send(lines);
   });
   app.post<{ Params: { name: string } }>("/api/:name", async (request) => ({

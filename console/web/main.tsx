@@ -8,7 +8,19 @@ import { Shell } from "./shell.tsx";
 import { Loaded, Problem } from "./ui/elements.tsx";
 
 function App({ linkError }: { linkError: Failure | undefined }): VNode {
-  return isSignedIn.use() ? <SignedIn /> : <SignIn error={linkError} />;
+  const hasLogin = isSignedIn.use();
+  if (linkError?.code === "conflict") {
+    return (
+      <main class="sign-in card stack">
+        <h1>You are already signed in</h1>
+        <Problem error={linkError} />
+        <a class="button" href="/" target="_self">
+          Back to the console
+        </a>
+      </main>
+    );
+  }
+  return hasLogin ? <SignedIn /> : <SignIn error={linkError} />;
 }
 
 function SignedIn(): VNode {
