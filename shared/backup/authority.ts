@@ -57,7 +57,8 @@ export async function retireBackedUpLifecycles({ ledger, folder, manifest, plan 
       const { key, value } = rowOf(bucket.records, line);
       const row = UidRow.safeParse(value);
       // Heads are retired below. All other rows are copied.
-      if (!key.startsWith("lifecycle.")) yield () => ledger.create("records", key, restoredRow(value as object));
+      if (!key.startsWith("lifecycle."))
+        yield () => ledger.create("records", key, restoredRow(plan, key, value as object));
       if (!row.success) continue;
       reserved += 1;
       const gate: GateRow = { state: "retired", generation: 1, op };

@@ -7,7 +7,9 @@ import type { StoredEntry } from "../broker/storage/reads.ts";
 import { kvKeyOf } from "../protocol/base/broker-subjects.ts";
 import { spaceNames } from "../protocol/base/names.ts";
 import { RECORD_KINDS } from "../protocol/ledger/record-kinds.ts";
+import { CheckpointSpec } from "../protocol/records/checkpoint-rows.ts";
 import { isCustomRecordKey } from "../protocol/records/endpoint-records.ts";
+import { type Plan, successor } from "./plan.ts";
 import { currentRows } from "./rows.ts";
 
 /** Launch records are left out, because no spawn continues after a restore. */
@@ -28,7 +30,10 @@ export async function* endpointStateRows(nc: NatsConnection, space: string): Asy
   }
 }
 
-/** A restore assigns new revisions, so a status can no longer name the spec that it observed. */
-export function restoredRow(value: object): object {
-  return "observedSpecRevision" in value ? { ...value, observedSpecRevision: 0 } : value;
+/** Updates what a restore invalidates: the spec revision that a status observed, and the UID of a checkpoint's holder. */
+export function restoredRow(plan: Plan, key: string, value: object): object {
+  if ("observedSpecRevision" in value) return { ...value, observedSpecRevision: 0 };
+  const holder = key.startsWith("cp.") ? CheckpointSpec.safeParse(value).data?.holder : undefined;
+  const enrolment = holder && successor(plan, `${holder.id}.${holder.lifecycleUid}`);
+  return enrolment === undefined ? value : { ...value, holder: { ...holder, lifecycleUid: enrolment.uid } };
 }

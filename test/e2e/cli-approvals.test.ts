@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { approvalId } from "../../shared/client/index.ts";
+import { approvalId, connect } from "../../shared/client/index.ts";
 import type { CheckpointRequest, Host } from "../../shared/endpoint/index.ts";
 import { type TestPlane, cli, startPlane } from "../support/cli.ts";
 import { DEPLOY, deployed, hostDeploy, release } from "../support/deploy-endpoint.ts";
@@ -33,6 +33,14 @@ async function ask(token: string, terms: Partial<CheckpointRequest> = {}): Promi
   const approval = { owner, prompt: "Deploy\u001b[2J now?" };
   return approvalId(await host.checkpoints.create({ token, deadline: Date.now() + 3_600_000, approval, ...terms }));
 }
+
+async function currentLifecycle({ server, state }: TestPlane) {
+  const session = await connect({ servers: [server], credentials: signedIn({ actor: "cli", state, space: "main" }) });
+  const { principal, uid } = session.me;
+  await session.close();
+  return { principal, uid };
+}
+
 const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", plane.state]);
 
 test("the user lists, approves and denies requests, and their other actors cannot", async () => {
@@ -60,11 +68,14 @@ test("watch prints records and events, and exits with 4 if too few arrive", asyn
   expect((await watch("--count", "1", "--timeout", "0.2")).code).toBe(4);
 });
 
-test("a restore keeps records, answers and waiting approvals", async () => {
+test("a restore keeps records, answers, waiting approvals and their holders", async () => {
   const releases = host.records(release);
   await releases.setStatus(await releases.create("kept", { image: "1" }), "running");
   await plane.json("deny", await ask("answered"));
   const open = await ask("open");
+  const before = await currentLifecycle(plane);
+  const holder = { id: `${owner}.cli`, lifecycleUid: before.uid };
+  await host.checkpoints.create({ token: "held", deadline: Date.now() + 3_600_000, holder });
   const backup = join(plane.state, "backup");
   await plane.json("backup", "main", backup);
   const restored = await startPlane("--space", "other");
@@ -77,6 +88,11 @@ test("a restore keeps records, answers and waiting approvals", async () => {
       expect(await successor.checkpoints.get(token)).toEqual(await host.checkpoints.get(token));
     }
     expect(await restored.json("approve", open, "--space", "main")).toMatchObject([{ state: "resumed" }]);
+    await expect(successor.checkpoints.resume("held", { by: before })).rejects.toMatchObject({
+      code: "permission-denied",
+    });
+    const by = await currentLifecycle(restored);
+    expect(await successor.checkpoints.resume("held", { by })).toMatchObject({ state: "resumed" });
   } finally {
     await successor?.drain();
     await restored.stop();
