@@ -59,7 +59,7 @@ type Accepted = { readonly input: number; readonly isNew: boolean };
 async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
   const { store, quotas } = realm;
   const { freesSlot } = await authorize(realm, caller, send);
-  let exhausted = await quotas.check(caller.service);
+  let exhausted = await quotas.check(caller.service, caller.principal);
   if (exhausted === undefined || (exhausted === "storage_full" && freesSlot)) {
     try {
       const { seq, data } = await store.createOnce(store.subjects.input(caller.service, send), frame);

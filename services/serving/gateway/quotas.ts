@@ -1,19 +1,26 @@
 /**
- * Limits how many inputs a service stores, and how many can wait for its owner.
+ * Limits how many inputs a service stores, and how many can wait for its owner. Inputs are never deleted, so the
+ * last part of the storage is reserved for callers that have used little of it.
  *
  * Counting needs two reads, so it is skipped while the stream has grown too little to reach a limit. Requests that are
  * in progress together can exceed a limit by their number.
  */
-import { directPage } from "../../../shared/broker/storage/reads.ts";
+import { directCount, directPage } from "../../../shared/broker/storage/pages.ts";
 import { servingKey } from "../../../shared/protocol/serving/keys.ts";
 import { NO_ACTIVITY } from "../../../shared/protocol/serving/records.ts";
 import type { ServingStore } from "../store.ts";
 
 export type QuotaLimits = { readonly maxInputs: number; readonly maxBacklog: number };
 type Exhausted = "storage_full" | "backlog_full" | undefined;
+type Usage = Exhausted | "only_reserve_left";
+
+/** Fractions of `maxInputs`: the reserve, and the requests after which a caller may not use it. */
+const RESERVE = 0.05;
+const CALLER_SHARE = 0.01;
+const MAX_REQUESTS_PER_COUNT = 100;
 
 export type Quotas = {
-  readonly check: (service: number) => Promise<Exhausted>;
+  readonly check: (service: number, principal: number) => Promise<Exhausted>;
   /** Reports the position of an input that this gateway stored. */
   readonly onAccepted: (position: number) => void;
 };
@@ -21,28 +28,50 @@ export type Quotas = {
 export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: QuotaLimits): Quotas {
   /** For each service, the stream position before which it cannot reach a limit. */
   const safeBefore = new Map<number, number>();
-  const counting = new Map<number, Promise<Exhausted>>();
+  const counting = new Map<number, Promise<Usage>>();
+  const unreserved = maxInputs - Math.floor(maxInputs * RESERVE);
+  const isWithinShare = shareChecker(store, Math.ceil(maxInputs * CALLER_SHARE));
   let newest = Infinity;
 
-  const count = async (service: number): Promise<Exhausted> => {
+  const count = async (service: number): Promise<Usage> => {
     const { cursor, inputs } = (await store.read(service, servingKey.active))?.value ?? NO_ACTIVITY;
-    safeBefore.set(service, cursor + Math.min(maxBacklog, maxInputs - inputs));
+    safeBefore.set(service, cursor + Math.min(maxBacklog, unreserved - inputs));
     if (newest >= cursor && isSafe(service)) return undefined;
     const page = { filter: store.subjects.inputs(service), fromSeq: cursor + 1, batch: maxBacklog };
     const backlog = (await directPage(store.nc, store.stream, page)).messages.length;
-    if (backlog < maxBacklog && inputs + backlog < maxInputs) return undefined;
+    if (backlog < maxBacklog && inputs + backlog < unreserved) return undefined;
     safeBefore.delete(service);
-    return backlog < maxBacklog ? "storage_full" : "backlog_full";
+    if (backlog >= maxBacklog) return "backlog_full";
+    return inputs + backlog < maxInputs ? "only_reserve_left" : "storage_full";
   };
   const isSafe = (service: number): boolean => newest < (safeBefore.get(service) ?? 0);
 
   return {
-    check: async (service) => {
+    check: async (service, principal) => {
       if (isSafe(service)) return undefined;
       const result = counting.get(service) ?? count(service).finally(() => counting.delete(service));
       counting.set(service, result);
-      return result;
+      const usage = await result;
+      if (usage !== "only_reserve_left") return usage;
+      return (await isWithinShare(store.subjects.inputsFrom(service, principal))) ? undefined : "storage_full";
     },
     onAccepted: (position) => void (newest = position),
+  };
+}
+
+/** Returns a test of whether fewer than `share` inputs match a filter. Counting is slow, so a count is reused. */
+function shareChecker({ nc, stream }: ServingStore, share: number): (filter: string) => Promise<boolean> {
+  const counts = new Map<string, { readonly stored: Promise<number>; uses: number }>();
+  return async (filter) => {
+    const count = counts.get(filter) ?? { stored: directCount(nc, stream, filter, 0), uses: 0 };
+    counts.set(filter, count);
+    const stored = await count.stored.catch((error: unknown) => {
+      counts.delete(filter);
+      throw error;
+    });
+    if (stored >= share) return false;
+    count.uses += 1;
+    if (count.uses === Math.min(MAX_REQUESTS_PER_COUNT, share - stored)) counts.delete(filter);
+    return true;
   };
 }

@@ -15,6 +15,7 @@ export function servingSubjects(space: string) {
     input: (service: number, { principal, sequence }: Origin) =>
       `${prefix}.in.${service}.${principal}.${sequence ?? "internal"}`,
     inputs: (service: number) => `${prefix}.in.${service}.>`,
+    inputsFrom: (service: number, principal: number) => `${prefix}.in.${service}.${principal}.*`,
     /** Unused, except while a restore fills gaps in the stream. */
     gap: `${prefix}.gap`,
     /** Where owners announce their commits to gateways. The stream does not capture it. */

@@ -166,6 +166,19 @@ test("S.08 full quotas refuse new commands, but not retries, reads or cancellati
   expect(await client.status(2)).toMatchObject({ phase: "pending" });
 });
 
+test("one caller cannot use up a service's storage", async () => {
+  const service = await createService(rig, "reserve");
+  const [busy, quiet] = [service.caller, await service.addCaller("quiet")];
+  const { url } = await rig.parts.startGateway({ maxInputs: 40 });
+  const full = { code: 507, reason: "storage_full" };
+  await service.stopOwner();
+  // The binding and the policies are three inputs, and two are reserved.
+  for (let id = 1; id <= 35; id += 1) expect(await busy.offer(busy.sign(id, "a"), url)).toMatchObject({ code: 202 });
+  expect(await busy.offer(busy.sign(36, "a"), url)).toMatchObject(full);
+  expect(await quiet.offer(quiet.sign(1, "a"), url)).toMatchObject({ code: 202 });
+  expect(await quiet.offer(quiet.sign(2, "a"), url)).toMatchObject(full);
+});
+
 test("S.22 S.23 S.24 S.25 S.33 S.34 S.35 each way of ending has its own outcome, which late replies do not change", async () => {
   const service = await createService(rig, "outcomes");
   const { caller, application } = service;
