@@ -12,7 +12,7 @@ import type { PlaneEvent, PlaneInfo, Report } from "./events.ts";
 import { programPath } from "./program-path.ts";
 import { planePaths, prepareState } from "./state-folder.ts";
 import { userManagerSettings } from "./managed-agents.ts";
-import { userServingSettings } from "./plane-settings.ts";
+import { userDaemonSettings } from "./plane-settings.ts";
 
 export type BackgroundOptions = {
   /** Path of the state directory. */
@@ -36,7 +36,7 @@ export async function startInBackground(launch: BackgroundOptions, report: Repor
   const child = spawn(process.execPath, [programPath("launcher/background-main"), JSON.stringify(launch)], {
     stdio: ["ignore", "ignore", stderrFile, "ipc"],
     detached: true,
-    env: childEnv({ ...brokerEnv(), ...userManagerSettings(), ...userServingSettings() }),
+    env: childEnv({ ...brokerEnv(), ...userManagerSettings(), ...userDaemonSettings() }),
   });
   closeSync(stderrFile);
   return new Promise((resolve, reject) => {

@@ -5,7 +5,7 @@ import { ProcessIdentity, terminateProcess } from "../shared/daemon/process-iden
 import { parseJson } from "../shared/protocol/base/json.ts";
 import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
 
-/** The launcher drops all other `COTAL_*` variables. */
+/** The launcher drops all other `COTAL_MANAGER_*` variables. */
 const USER_SETTINGS = ["COTAL_MANAGER_CAPACITY", "COTAL_MANAGER_WORKSPACE", "COTAL_MANAGER_PERSONAS"];
 const GRACE_MS = 3000;
 

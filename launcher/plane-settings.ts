@@ -42,9 +42,14 @@ function inferAuthMode(state: string): AuthMode | undefined {
   return modes.includes("user") ? "user" : modes.find((mode) => mode !== undefined);
 }
 
-/** The gateway's settings in the environment of `cotal up`, such as its port or quotas. */
-export function userServingSettings(): Record<string, string> {
-  const names = Object.keys(process.env).filter((name) => name.startsWith(daemonVariable("serving", "")));
+const CONFIGURABLE_DAEMONS: readonly DaemonName[] = ["delivery", "workflow", "serving"];
+
+/** The settings in the environment of `cotal up` that it passes on to one daemon, or by default to any. */
+export function userDaemonSettings(only?: DaemonName): Record<string, string> {
+  const daemons = CONFIGURABLE_DAEMONS.filter((daemon) => only === undefined || daemon === only);
+  const names = Object.keys(process.env).filter((name) =>
+    daemons.some((daemon) => name.startsWith(daemonVariable(daemon, "")) && name !== daemonVariable(daemon, "KEYS")),
+  );
   return Object.fromEntries(names.map((name) => [name, process.env[name] ?? ""]));
 }
 
@@ -54,16 +59,17 @@ export function daemonEnv(
   server: string,
   { auth, spaces }: Pick<ResolvedPlaneSettings, "auth" | "spaces">,
 ): Record<string, string> {
+  const own = userDaemonSettings(name);
   // Open spaces are listed, because they have no key folders to discover.
-  if (auth === "open") return { COTAL_SERVERS: server, COTAL_BROKER: "open", COTAL_SPACES: spaces.join(",") };
+  if (auth === "open") return { ...own, COTAL_SERVERS: server, COTAL_BROKER: "open", COTAL_SPACES: spaces.join(",") };
   const env = {
+    ...own,
     COTAL_SERVERS: server,
     COTAL_SPACES: "*",
     [daemonVariable(name, "KEYS")]: trustPaths(state).keys(name, "{space}"),
   };
   if (name === "serving") {
-    const own = userServingSettings();
-    return { ...own, ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : planePaths(state).servingPort };
+    return { ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : planePaths(state).servingPort };
   }
   if (name !== "auth") return env;
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.

@@ -3,12 +3,13 @@ import { spawn } from "node:child_process";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { childEnv } from "../../../launcher/child-env.ts";
 import { planeStatus, stopPlane } from "../../../launcher/control.ts";
 import { isLocked, takeLock } from "../../../launcher/lock.ts";
 import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
 import { type PlaneRecord, livePlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
+import { daemonEnv, userDaemonSettings } from "../../../launcher/plane-settings.ts";
 import {
   terminateProcess,
   identify,
@@ -245,4 +246,20 @@ describe("the state directory", () => {
       delete process.env["COTAL_SPACES"];
     }
   });
+});
+
+test.each([
+  ["delivery", "open"],
+  ["delivery", "user"],
+  ["workflow", "user"],
+  ["serving", "static"],
+] as const)("%s in %s mode gets the shell's settings, except those that the launcher chooses", (name, auth) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const prefix = `COTAL_${name.toUpperCase()}`;
+  const env = () => daemonEnv(name, "/state", "nats://x", { auth, spaces: ["main"] });
+  const defaults = env();
+  for (const variable of [`${prefix}_CONCURRENCY`, `${prefix}_KEYS`, "COTAL_SERVING_PORT_FILE", "COTAL_SERVERS"])
+    vi.stubEnv(variable, "7");
+  expect(env()).toEqual({ ...defaults, [`${prefix}_CONCURRENCY`]: "7" });
+  expect(userDaemonSettings()).toHaveProperty(`${prefix}_CONCURRENCY`, "7");
 });
