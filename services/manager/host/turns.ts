@@ -4,13 +4,16 @@ import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnOutcome } from "../runner/control/protocol.ts";
+import { notAcceptedError, senderFilter } from "../runner/turns/accept.ts";
 import type { Agent } from "./agent.ts";
 
 /** Even after a deadline, a runner gets this long to return a result that it already has. */
 const MIN_WAIT_MS = 250;
 
 export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<HostResult<"turn">> {
-  const { name, spawnedAt, goal } = agent.record;
+  const { name, owner, persona, spawnedAt, goal } = agent.record;
+  // The runner checks this too, but a refused turn must not use a permit.
+  if (!senderFilter(owner, persona.acceptFrom)(args.from)) throw notAcceptedError(name, args.from);
   const permitEndsAt = spawnedAt + (goal.args.permits?.wallClockMs ?? Infinity);
   usePermit(agent, args.turnId, permitEndsAt);
   const outcome = await awaitOutcome(

@@ -13,7 +13,7 @@ import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
 import { openToolSocket } from "./tools/socket.ts";
-import { senderFilter } from "./turns/accept.ts";
+import { notAcceptedError, senderFilter } from "./turns/accept.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
@@ -107,12 +107,7 @@ function publishPresence({ session, status, stopping }: TurnContext, scheduler: 
 }
 
 function assertAccepted({ accepts, launch }: TurnContext, from: string): void {
-  if (accepts(from)) return;
-  throw notExecuted(
-    ErrorCode.PermissionDenied,
-    `${launch.access.name} does not accept prompts from ${from}`,
-    "add the sender to acceptFrom in its persona",
-  );
+  if (!accepts(from)) throw notAcceptedError(launch.access.name, from);
 }
 
 function turnControls(context: TurnContext, scheduler: Scheduler): Controls {

@@ -1,4 +1,5 @@
 /** The persona's `acceptFrom`: whose text may reach the model. */
+import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../../shared/protocol/base/grammar.ts";
 
 export type Accepts = (sender: string) => boolean;
@@ -17,3 +18,10 @@ export function senderFilter(owner: string, acceptFrom: readonly string[] = ["ow
   );
   return (sender) => allowed.has("*") || allowed.has(sender) || allowed.has(`${sender.split(".")[0]}.*`);
 }
+
+export const notAcceptedError = (agent: string, sender: string): CotalError =>
+  notExecuted(
+    ErrorCode.PermissionDenied,
+    `${agent} does not accept prompts from ${sender}`,
+    "add the sender to acceptFrom in its persona",
+  );
