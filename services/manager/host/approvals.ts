@@ -10,8 +10,6 @@ import type { Runner } from "../runner/control/handle.ts";
 import type { PermissionRequest } from "../runner/control/protocol.ts";
 import type { Agent } from "./agent.ts";
 
-const MAX_PROMPT_LENGTH = 7900;
-
 export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   const { context, record } = agent;
   const { checkpoints, closing, log } = context;
@@ -21,9 +19,9 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   };
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {
-    const { id, expiresAt } = request;
+    const { id, title, detail, expiresAt } = request;
     const token = tokenOf(agent, request);
-    const approval = { owner: record.owner, source: `agent ${record.name}`, prompt: promptOf(request) };
+    const approval = { owner: record.owner, source: `agent ${record.name}`, prompt: `${title}\n${detail}`.trim() };
     try {
       agent.save({ approvals: [...new Set([...agent.record.approvals, token])] });
       await checkpoints.create({ token, deadline: expiresAt, approval });
@@ -73,10 +71,4 @@ const tokenOf = ({ record }: Agent, { id, expiresAt }: PermissionRequest): strin
 
 function forget(agent: Agent, token: string): void {
   agent.save({ approvals: agent.record.approvals.filter((other) => other !== token) });
-}
-
-function promptOf({ title, detail }: PermissionRequest): string {
-  const prompt = `${title}\n${detail}`.trim();
-  const omitted = prompt.length - MAX_PROMPT_LENGTH;
-  return omitted > 0 ? `${prompt.slice(0, MAX_PROMPT_LENGTH)}\n[${omitted} more characters are not shown]` : prompt;
 }

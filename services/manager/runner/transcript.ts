@@ -2,12 +2,14 @@
 import { appendFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { REDACTED, safeText } from "../../../shared/daemon/redact.ts";
+import { REDACTED, redactText, safeText } from "../../../shared/daemon/redact.ts";
 import type { TranscriptEntry } from "./control/protocol.ts";
 import { AgentFile, parseOwn, readOptional } from "./files.ts";
 
 export const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_ENTRY_LENGTH = 8192;
+/** A shell operator, or a space other than the one between a credential and its label. */
+const WORD_BREAK = /([$`;|&<>()]|(?<!bearer|basic|:)\s)/i;
 const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
 
 export type Transcript = {
@@ -16,6 +18,8 @@ export type Transcript = {
   readonly flush: () => void;
   /** Removes secrets and control characters from an agent's text, and limits its length. */
   readonly clean: (text: string, maxLength?: number) => string;
+  /** Replaces secrets within single words, so that text which only resembles a secret cannot hide a command. */
+  readonly redactWords: (text: string) => string;
   readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
 };
 
@@ -27,9 +31,10 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   let seq = readTranscript(dir, { limit: 1 })[0]?.seq ?? 0;
   let bytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 
+  const hideKnown = (text: string): string => secrets.reduce((rest, secret) => rest.replaceAll(secret, REDACTED), text);
   const clean: Transcript["clean"] = (text, maxLength = MAX_ENTRY_LENGTH) => {
     const plain = stripVTControlCharacters(text).replaceAll("\t", "  ").replace(CONTROL_CHARACTERS, "");
-    return safeText(secrets.reduce((rest, secret) => rest.replaceAll(secret, REDACTED), plain).trimEnd(), maxLength);
+    return safeText(hideKnown(plain).trimEnd(), maxLength);
   };
   const write = (entry: TranscriptEntry): void => {
     if (bytes >= MAX_FILE_BYTES) {
@@ -52,6 +57,7 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
     },
     flush,
     clean,
+    redactWords: (text) => hideKnown(text).split(WORD_BREAK).map(redactText).join(""),
     watch: (listener, signal) => {
       listeners.add(listener);
       signal.addEventListener("abort", () => listeners.delete(listener), { once: true });

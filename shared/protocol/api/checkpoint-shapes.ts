@@ -10,6 +10,7 @@ import { isEndpointName } from "../endpoint/names.ts";
 
 /** Maximum size of a request to either command. */
 export const MAX_CHECKPOINT_BYTES = 65_536;
+/** A prompt of this length leaves room in a request for a schema, whatever its characters. */
 export const MAX_PROMPT_LENGTH = 8000;
 /** The broker counts nanoseconds in 64 bits, which overflow in 2262. */
 export const LATEST_DEADLINE = Date.UTC(2200, 0);
@@ -29,7 +30,7 @@ export type CheckpointHolder = z.infer<typeof CheckpointHolder>;
 
 /** A question for a person. */
 export const ApprovalRequest = z.strictObject({
-  prompt: z.string().min(1).max(MAX_PROMPT_LENGTH),
+  prompt: z.string().min(1).max(MAX_CHECKPOINT_BYTES),
   /** The owner token of the person on whose behalf the work runs. */
   owner: z.string().regex(OWNER_TOKEN),
   /** Who else may answer: an owner token or `owner.actor`. An actor name refers to one of the owner's actors. */

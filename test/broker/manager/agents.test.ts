@@ -214,6 +214,30 @@ describe("spawning", () => {
     await expect(agents.get({ name: "reused", uid: agent.uid })).rejects.toMatchObject({ code: "not-found" });
   });
 
+  test("a refused turn uses no permit", async () => {
+    space.writePersona("selective", "agent: scripted", "acceptFrom: [cli]");
+    await space.plane.json("actor", "grant", "unwanted", "--capability", "spawn");
+    const unwanted = agentsOf(await space.open(signedIn({ actor: "unwanted", state: space.plane.state })));
+    const agent = await agents.spawn({ persona: "selective", permits: { turns: 1 } });
+    await expect(unwanted.turn({ agent, prompt: "first" })).rejects.toThrow("does not accept prompts");
+    expect(await agents.turn({ agent, prompt: "second" })).toMatchObject({ status: "done" });
+    await agents.despawn(agent);
+  });
+
+  test("an approval shows all of a long tool call", async () => {
+    const agent = await agents.spawn({ persona: "helper", name: "verbose" });
+    const approvals = approvalsOf(space.session);
+    const command = `${"echo a; ".repeat(1200)}echo last`;
+    const turn = agents.turn({ agent, prompt: `run ${command}` });
+    await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
+    for (const request of await approvals.list()) {
+      expect(request.approval.prompt).toContain(command);
+      await approvals.deny(request);
+    }
+    await turn;
+    await agents.despawn(agent);
+  });
+
   test("an SDK program is ready once it connects, and exits when it closes its session", async () => {
     const file = join(space.root, "once.mjs");
     const source = [

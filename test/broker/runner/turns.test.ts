@@ -181,6 +181,20 @@ describe("an ACP agent", () => {
     expect((await nextMessage(ann)).text).toContain("interrupted");
   });
 
+  test("a permission request hides no command, and is denied if it is too large to show", async () => {
+    const turn = await turnFor("write it");
+    expect(await turn.askPermission({ title: "write", rawInput: "é".repeat(30_000) })).toBe("reject_once");
+    const command = `${"echo a; ".repeat(7000)}echo https://a:$(date)@example.com`;
+    const decided = turn.askPermission({ title: "run", rawInput: `${command} https://a:hunter22@example.com` });
+    await reaches(agent, "waiting");
+    const [request] = agent.runner.status().permissions;
+    expect(request?.detail).toContain(command);
+    expect(request?.detail).not.toContain("hunter22");
+    await agent.runner.call("decide", { id: request?.id ?? "", allow: true });
+    expect(await decided).toBe("allow_once");
+    turn.end();
+  });
+
   test("a workflow turn carries its notices, runs once per id, and can be handed off or cancelled", async () => {
     const request = { id: "t1", from, prompt: "build", notices: [{ decision: "ship" }] };
     const result = agent.runner.call("turn", request);

@@ -6,7 +6,8 @@ import type { Commands, PermissionRequest } from "../control/protocol.ts";
 
 const MAX_OPEN = 16;
 const MAX_TITLE_LENGTH = 2000;
-const MAX_DETAIL_LENGTH = 5000;
+/** What fits in one approval. A larger call is denied, because a person must see all that they approve. */
+const MAX_CALL_BYTES = 60_000;
 
 export type Permissions = {
   /** Resolves with undefined if the request is withdrawn. */
@@ -45,10 +46,12 @@ export function createPermissions({ launch, status, transcript, timings }: Runne
       const policy = launch.persona.permissions;
       const name = transcript.clean(title ?? "", MAX_TITLE_LENGTH) || "a tool call";
       if (policy === "ask" && open.size < MAX_OPEN) {
-        return ask(
-          name,
-          transcript.clean(JSON.stringify({ kind, locations, input: rawInput ?? content }), MAX_DETAIL_LENGTH),
-        );
+        // The name is shortened and cleaned, and some agents put the command only in the title.
+        const call = { title: title === name ? undefined : title, kind, locations, input: rawInput ?? content };
+        const detail = transcript.redactWords(JSON.stringify(call));
+        if (Buffer.byteLength(JSON.stringify(name + detail)) <= MAX_CALL_BYTES) return ask(name, detail);
+        transcript.add("permission", `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes: ${name}`);
+        return false;
       }
       const how = {
         allow: "Allowed by the persona",
