@@ -6,6 +6,7 @@ import { planePaths } from "../../launcher/state-folder.ts";
 import { type Persona, defaultAgentName } from "../../shared/agents/persona.ts";
 import { TEAM_FILE, type Team, readTeamFile } from "../../shared/agents/team-file.ts";
 import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
+import { spawnAndWait } from "../../shared/client/agents/slow-start.ts";
 import type { Agents } from "../../shared/client/agents/types.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { writePrivate } from "../../shared/trust/folder.ts";
@@ -95,7 +96,9 @@ async function reconcile(
       if (!isStart(change)) report(change);
     });
     await mapConcurrent(changes.filter(isStart), CONCURRENT_CHANGES, async (change) => {
-      const { name, detail } = await agents.spawn({ persona: change.persona, name: change.name, team });
+      const { name, detail } = await spawnAndWait(agents, { persona: change.persona, name: change.name, team }, () =>
+        out.note(`Still waiting for ${change.name} to start.`),
+      );
       report(change);
       if (detail !== undefined) out.note(`${name}: ${oneLine(detail)}`);
     });

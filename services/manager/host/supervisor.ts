@@ -148,6 +148,8 @@ function handleExit(agent: Agent, { code, message, next }: Failure, wasReady: bo
   if (!record.hasBeenReady) return agent.end({ ...BY_MANAGER, state: "failed", reason: message, code, next });
   // Unless it follows a crash, a failed start points to the environment, such as an API key missing after `cotal up`.
   if (!wasReady && record.crashes.at(-1)?.launch !== record.launches - 1) throw new CotalError(code, message);
+  // A runner that cannot reach the token exchange or the broker keeps trying until its start times out.
+  if (!wasReady && code === ErrorCode.DeadlineExceeded) throw new CotalError(code, message);
   const policy = restartPolicy(record.persona.supervise, record.goal.args.supervise);
   const crashes = addCrash(record.crashes, { launch: record.launches, at: Date.now() }, policy);
   context.telemetry.crashed();

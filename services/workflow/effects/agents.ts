@@ -2,10 +2,12 @@
 import { z } from "zod";
 import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { SLOW_START, checkStart } from "../../../shared/client/agents/slow-start.ts";
 import type { EffectRequest } from "../../../shared/language/types.ts";
 import {
   AGENT_FAILURE,
   AgentFailure,
+  AgentInfo,
   AskResult,
   SpawnArgs,
   TurnResult,
@@ -15,7 +17,7 @@ import { concreteChannel, containedIn } from "../../../shared/protocol/base/chan
 import { ErrorCode, badRequest } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
-import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded } from "./effect.ts";
+import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
 import { Carried, markConsumed, noticesFor } from "./notices.ts";
@@ -57,9 +59,11 @@ export const spawn: Effect<"spawn"> = {
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
     const goal = await advanceGoal(run, { ...request, endpoint }, "spawn", args.data);
     if (goal.status === "waiting") return goal;
+    const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
+    if (goal.state === "uncertain") return followSlowStart(run, goal, handle);
     // Only this step uses the name. After a restore, its agent can exist although the goal does not.
     if (goal.state !== "succeeded" && goal.error?.code !== ErrorCode.AlreadyExists) return failureOf(goal);
-    return succeeded({ agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) }, goal.at);
+    return succeeded(handle, goal.at);
   },
   stop: async (run, step) => {
     await stopGoal(run, step);
@@ -67,6 +71,19 @@ export const spawn: Effect<"spawn"> = {
     if (name !== undefined) await despawn(run, name, "its spawn step was cancelled");
   },
 };
+
+async function followSlowStart(
+  run: EffectContext,
+  goal: EndedGoal,
+  handle: { agent: string | undefined },
+): Promise<Progress> {
+  const reply = (await run.client()).call(endpoint, "inspect", { agent: { name: handle.agent } });
+  const agent = await checkStart(reply.then(({ data }) => AgentInfo.parse(data)));
+  if (typeof agent === "object") return succeeded(handle);
+  const now = run.host.now();
+  if (agent === "starting" && now < goal.at + SLOW_START.limitMs) return waiting({ at: now + SLOW_START.pollMs });
+  return failureOf({ ...goal, at: now });
+}
 
 function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
   const { persona, model, variant, role, worktree, permits, supervise } = input;

@@ -1,0 +1,52 @@
+/** Starts that outlast the real time limits of a spawn and of a runner. */
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test, vi } from "vitest";
+import { planePaths } from "../../launcher/state-folder.ts";
+import { runnerProgram } from "../../services/manager/runner/files.ts";
+import { runsOf } from "../../shared/client/runs/runs.ts";
+import { matching } from "../support/cli.ts";
+import { collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 120_000 });
+
+const delayed = (command: string): string => `command: ${JSON.stringify(["sh", "-c", `sleep 35; ${command}`])}`;
+
+test.concurrent("a run and team up wait for a slow agent", async ({ expect, onTestFinished }) => {
+  const space = await startManagedSpace({}, undefined, ["workflow"]);
+  onTestFinished(space.stop);
+  const slow = delayed(`exec '${process.execPath}' '${runnerProgram("scripted/main")}'`);
+  space.writePersona("slow", "agent: acp", slow);
+  space.writePersona("broken", "agent: acp", delayed("exit 1"));
+  const file = join(space.workspace, "cotal.yaml");
+  writeFileSync(
+    file,
+    `apiVersion: cotal/v1\nkind: Mesh\nagents:\n  late: { agent: acp, instructions: Help., ${slow} }\n`,
+  );
+  const runs = runsOf(space.session);
+  const spawnInRun = async (persona: string) => {
+    const source = `try { await spawn("${persona}"); cotal.output("ready"); } catch (error) { cotal.output(error.message); }`;
+    return runs.result((await runs.start({ source })).runId);
+  };
+  expect(
+    await Promise.all([spawnInRun("slow"), spawnInRun("broken"), space.plane.run("team", "up", file)]),
+  ).toMatchObject([
+    { output: "ready" },
+    { output: matching(/did not start/) },
+    { code: 0, out: matching(/Started late/) },
+  ]);
+  expect(await space.agents.get("late")).toMatchObject({ state: "idle" });
+});
+
+test.concurrent("a restart that cannot reach the token exchange is not a crash", async ({ expect, onTestFinished }) => {
+  const { agents, plane, stop } = await startManagedSpace();
+  onTestFinished(stop);
+  const agent = await agents.spawn({ persona: "helper", supervise: { maxRestarts: 1, restartWindowMs: 3_600_000 } });
+  const address = planePaths(plane.state).face("main");
+  renameSync(address, `${address}.moved`);
+  sigkill(agent.pid);
+  const log = async (): Promise<string> => JSON.stringify(await collect(agents.logs("helper")));
+  await expect.poll(log, { timeout: 200_000, interval: 1000 }).toContain("was not ready after");
+  renameSync(`${address}.moved`, address);
+  await untilAgent(agents, "helper", { state: "idle", restarts: 1 });
+});
