@@ -1,4 +1,7 @@
-/** The operator's commands. Each change is an input of its service, so it takes effect in order with callers' inputs. */
+/**
+ * The operator's commands for services published over HTTP. Each change is appended to the service's log of inputs, so
+ * the loop that processes that log (the service's owner) applies it in order with callers' commands.
+ */
 import { randomInt } from "node:crypto";
 import { backoffDelay } from "../../shared/async/backoff.ts";
 import { pause } from "../../shared/async/wait.ts";
@@ -31,7 +34,7 @@ import { type CallContext, type HandlerTable, handlersOf } from "../../shared/se
 import { type ActiveActor, type ReadActor, mayUse } from "./actors.ts";
 import type { ServingStore } from "./store.ts";
 
-/** Each owner may have a batch open, and a stream allows 50. */
+/** Each service may have an atomic batch open, and the broker allows 50 per stream. */
 const MAX_SERVICES = 32;
 const DEFAULT_MAX_WAIT_MS = 600_000;
 const POLL = { baseMs: 5, capMs: 250 };

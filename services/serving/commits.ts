@@ -1,6 +1,6 @@
 /**
- * Owners announce each commit, so that gateways can answer waiting requests at once. An announcement can be lost, so
- * gateways also poll.
+ * Tells gateways over core NATS when a service has committed changes to operations, so that they can answer waiting
+ * requests at once. An announcement can be lost, so gateways also poll.
  */
 import { z } from "zod";
 import { encodeJson, parseJson } from "../../shared/protocol/base/json.ts";

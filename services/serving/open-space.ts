@@ -1,4 +1,6 @@
-/** Serves one space: its owners, the operator's commands, and the realm through which the gateway reaches it. */
+/**
+ * Opens one space: starts processing its services' inputs, serves the operator's commands, and adds it to the gateway.
+ */
 import { createWriter } from "../../shared/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
 import { dotForm } from "../../shared/protocol/base/principals.ts";

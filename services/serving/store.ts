@@ -1,5 +1,7 @@
 /**
- * Reads and writes a space's serving stream, which holds names, inputs and records.
+ * Reads and writes a space's serving stream. It holds each service's inputs (a log of commands, replies and timeouts),
+ * the records that result from them, and the names of services, principals and endpoints, which both refer to by
+ * number.
  *
  * Invariants
  * 1. The stream is append-only. A record's value is the last message on its subject, read from the leader.

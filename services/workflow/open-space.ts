@@ -61,7 +61,7 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
     });
   }
 
-  // Callers that wait for a result have their own lane, so that they cannot block a cancel.
+  // `run-show` can wait for a result, so it has its own concurrency limit and cannot block a cancel.
   const lane = (command: string): string => (command === "run-show" ? "wait" : "");
   const served = await serveAndRegister(scope, instance, { endpoint, handlers: workflowHandlers(host), lane });
   scope.onStop(served.stop);
@@ -104,7 +104,10 @@ async function createHost(
   };
 }
 
-/** Follows the broker's clock. The offset changes only as far as a measurement proves it wrong. */
+/**
+ * Returns a clock that follows the broker's. The broker's timestamp lies between our request and its reply, which
+ * bounds the offset. The offset moves only enough to stay within those bounds, so network jitter does not shift it.
+ */
 async function brokerClock(scope: SpaceScope, { nc, space }: Store): Promise<() => number> {
   let offsetMs = 0;
   const measure = async (): Promise<void> => {

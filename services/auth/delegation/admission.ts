@@ -1,6 +1,6 @@
 /**
- * Admits the connection of a session's party or a handle's holder. Like an endpoint instance, it presents a sentinel
- * and signs the broker's challenge with the key that it redeemed.
+ * Admits a connection from either side of an attach session, or from a handle's holder. The client presents a sentinel
+ * and signs the broker's challenge with the key that was recorded when the session was opened or the handle redeemed.
  *
  * Invariant: permissions come from the ledger at every connect, and are computed again just before the response.
  */
@@ -91,7 +91,10 @@ async function requireLogin(options: KeyAdmissionOptions, { instanceId: uid, use
   return { ...login, actor, exp, listedAs: connectionNameOf(source) };
 }
 
-/** Either side may connect only while the holder could connect with the `session-caller` view. */
+/**
+ * The viewer (the session's holder) and the manager may connect only while the viewer may use the `session-caller`
+ * view.
+ */
 async function sessionLogin({ ledger }: KeyAdmissionOptions, source: string, scope: HolderScope): Promise<Login> {
   const row = (await readRow(ledger, "sessions", source, SessionRow))?.value;
   if (row === undefined) throw new CotalError(ErrorCode.PermissionDenied, "there is no such session");

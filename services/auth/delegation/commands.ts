@@ -1,4 +1,7 @@
-/** Handlers of the commands for sessions and handles, and the sweep of sessions. Both need the authority plane. */
+/**
+ * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. Both work only
+ * while this process is the authority plane.
+ */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
 import type { Log } from "../../../shared/daemon/log.ts";

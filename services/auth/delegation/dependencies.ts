@@ -1,4 +1,4 @@
-/** What sessions and handles need from the auth service. */
+/** What attach sessions and handles need from the auth service. */
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";

@@ -1,5 +1,6 @@
 /**
- * Issues, redeems, revokes and lists capability handles (§13.6).
+ * Issues, redeems, revokes and lists capability handles (§13.6). A holder can lend rights on, so a handle is presented
+ * as a chain: its ancestors, then itself (the leaf). Redeeming it registers a key that can connect with those rights.
  *
  * Invariants
  * 1. A new handle passes the same verification as a presented one before it is returned.
@@ -61,6 +62,7 @@ export async function issue(
   args: IssueArgs,
 ): Promise<string> {
   const parents = args.parent === undefined ? undefined : parseChain(args.parent);
+  // The rights come from the first issuer in the chain.
   const [lender = issuer] = parents === undefined ? [] : (await verifyChain(deps, parents, issuer)).issuers;
   const [withheld] = (await rightsOf(deps, lender, args.grants)).withheld;
   if (withheld !== undefined) throw artifactRefused("widened", `cannot lend ${withheld}`);
@@ -121,7 +123,7 @@ function assertLifetime(
     );
 }
 
-/** Stores the chain, and adds it to the lists of `listedFor`. */
+/** Stores the chain, and makes it appear in `handle-list` for each actor in `listedFor`. */
 async function store(
   deps: DelegationDeps,
   chain: Chain,
@@ -188,7 +190,7 @@ export async function revoke(deps: DelegationDeps, caller: Caller, args: RevokeA
   for (const each of new Set([source, ...redeemed])) await unlist(deps, each);
 }
 
-/** Allows an issuer in the chain, a person of such an issuer's owner, and the operator. */
+/** Allows the operator, any issuer in the chain, and an actor with `approve` that has the same owner as an issuer. */
 async function assertMayRevoke(
   deps: DelegationDeps,
   { principal, uid }: Caller,

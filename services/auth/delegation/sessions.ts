@@ -1,11 +1,12 @@
 /**
- * Opens and closes sessions (§13.6).
+ * Opens and closes attach sessions (§13.6). A manager signs a single-use session grant, which is exchanged here for two
+ * credentials: one for the viewer (`holder`) and one for the manager (`serving`).
  *
  * Invariants
  * 1. Creating the session's row uses up its grant. The row becomes `active` by compare-and-set, after both credentials
- *    are recorded, so an opening that races a close releases nothing.
- * 2. A session stays in the list until both credentials are revoked and their connections are confirmed closed. The
- *    sweep finishes what a crash has left.
+ *    are recorded, so a session that is closed while it opens returns no credentials.
+ * 2. A session stays in `SESSION_LIST` until both credentials are revoked and their connections are confirmed closed.
+ *    The sweep uses that list to finish a close that a crash interrupted.
  */
 import { isCode, isConflict } from "../../../shared/broker/errors.ts";
 import { readAnchor } from "../../../shared/ledger/anchors.ts";
@@ -140,7 +141,7 @@ export async function sweepSessions(deps: DelegationDeps): Promise<unknown[]> {
   return results.flatMap((result): unknown => (result.status === "rejected" ? result.reason : []));
 }
 
-/** The state in which the session must end, if it must. */
+/** Returns the final state of a session that must be closed, or `undefined` if it may stay open. */
 async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalState | undefined> {
   if (entry.exp * 1000 <= deps.now()) return "expired";
   const row = (await readSession(deps, entry.source))?.value;
@@ -171,7 +172,7 @@ async function finish(deps: DelegationDeps, entry: Delegation, state: FinalState
   const row = await updateSession(deps, source, (found) =>
     found.state === "issuing" || found.state === "active" ? { ...found, state } : found,
   );
-  // The row may be about to be created.
+  // `openSession` lists a session before it creates the row, so keep an entry without a row until it expires.
   if (row === undefined && state !== "expired") return;
   for (const [uid, id] of row === undefined ? [] : credentialsOf(entry, row)) {
     const key = ledgerKey.cred(uid, id);

@@ -1,6 +1,7 @@
 /**
- * The token exchange for managed agents. It needs no access secret, since with that secret an agent could sign in as
- * the development issuer's user. The rules of the public listener therefore apply on both listeners.
+ * The token exchange route for managed agents. Agents are not given the access secret, because it would let them sign
+ * in as the development issuer's user. This route therefore does not require it, and applies the public listener's
+ * rules even on loopback.
  */
 import { AGENT_PATH_PREFIX, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
 import { Face } from "../../../shared/protocol/endpoint/views.ts";

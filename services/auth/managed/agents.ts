@@ -34,7 +34,7 @@ type Spawner = { readonly parent: ActorRow; readonly limit: ActorLists };
 
 export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
   const spawner = await resolveSpawner(deps, args.spawner);
-  // Its owner could no longer sign in, and other agents would take it for a person.
+  // `cli` is the owner's own actor. An agent of that name would lock the owner out and be mistaken for a person.
   if (args.actor === CHAT_PARENT) {
     throw notExecuted(ErrorCode.Conflict, `the name ${args.actor} is reserved for people`, "choose another name");
   }
@@ -52,7 +52,7 @@ export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise
     const grant = { ...agent, ...lists, name: args.name ?? args.actor, kind: "managed", parent } as const;
     await grantOnce(deps, grant, found).catch((error: unknown) => {
       if (!isCode(error, ErrorCode.ResourceExhausted)) throw error;
-      // The grant is too large. Callers would retry this code.
+      // The grant is too large. Report that as `bad-request`, because callers retry `resource-exhausted`.
       const { message, next } = toCotalError(error);
       throw badRequest(message, next);
     });
@@ -105,7 +105,7 @@ function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): Actor
   if (personal !== undefined) {
     throw denied(`an agent cannot have the capability ${personal}, which is for people`, "remove it from the persona");
   }
-  // An agent that may spawn can then use the same personas as its spawner.
+  // Pass on `assign-roles`, so that an agent that may spawn can use the same personas as its spawner.
   const inherited = args.capabilities.includes(Spawn) && limit.capabilities.includes(AssignRoles) ? [AssignRoles] : [];
   const capabilities = grantedCapabilities([...args.capabilities, ...inherited]);
   const lists = { allowSubscribe, allowPublish, role, capabilities };

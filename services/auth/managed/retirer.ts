@@ -1,5 +1,5 @@
 /**
- * Retires lifecycles without making the caller wait for the connection check, which takes seconds.
+ * Retires lifecycles in the background, because verifying that their connections are closed takes seconds.
  *
  * Invariant: the gate is frozen before the caller gets its reply. If this process stops, the next authority plane finds
  * that gate and finishes the retirement (`../plane/operations.ts`).

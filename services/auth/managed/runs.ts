@@ -63,7 +63,7 @@ async function ensureGrant(deps: PlaneDeps, args: RunAdmitArgs): Promise<RunGran
       throw denied("the run belongs to another starter", "start a new run");
     }
     if (found.value.state === "active") return found.value;
-    // A late repeat of the first admission must not revive the run.
+    // Only readmission after a restore passes a ceiling. A late retry of the first admission must not revive the run.
     if (args.ceiling === undefined) throw runEnded();
     await finishActorRetirement(deps, who, found.value.uid);
   }

@@ -45,7 +45,7 @@ export function createMarkerSaver(options: GroupWriterOptions): MarkerSaver {
   return {
     flush,
     onStored: (marker) => {
-      // A sealed marker cannot be claimed.
+      // Skip a marker that is sealed while the group count changes: no writer could resume from it.
       if (marker.row.state !== undefined) return;
       unsaved = marker;
       timer ??= setTimeout(() => void flush(), SAVE_EVERY_MS).unref();

@@ -1,4 +1,7 @@
-/** Signs session grants, and has the auth service redeem and close them. The signing key never leaves this process. */
+/**
+ * Signs the single-use grants that authorise attach sessions, and asks the auth service to open and close those
+ * sessions. The signing key never leaves this process.
+ */
 import { randomBytes } from "node:crypto";
 import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";

@@ -16,7 +16,7 @@ export type HostedAgents = {
   readonly all: () => Agent[];
   readonly get: (agentId: string) => Agent | undefined;
   readonly ended: (agentId: string) => EndedAgent | undefined;
-  /** Starts the goal's agent unless that has been done. Returns false if it is full or another manager has the goal. */
+  /** Starts the goal's agent, at most once. Returns false if this manager is full or another has claimed the goal. */
   readonly admit: (goal: SpawnGoal) => Promise<boolean>;
   /** Stores a record and supervises its agent. */
   readonly add: (record: AgentRecord) => void;

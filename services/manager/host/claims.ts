@@ -1,8 +1,9 @@
 /**
- * This manager's claims on spawn goals and agent names.
+ * Claims spawn goals and agent names for this manager, in KV rows that all managers share. A goal's launch row records
+ * which manager starts its agent, and how far that has progressed.
  *
  * Invariants
- * 1. A goal is claimed by one instance for good, so it starts at most one agent.
+ * 1. A goal is claimed by one instance permanently, so it starts at most one agent.
  * 2. Every change to a name checks the agent's id, so a late write cannot affect a successor of the same name.
  */
 import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";

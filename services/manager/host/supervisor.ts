@@ -146,7 +146,8 @@ async function monitor(agent: Agent): Promise<void> {
 function handleExit(agent: Agent, { code, message, next }: Failure, wasReady: boolean): void {
   const { context, record } = agent;
   if (!record.hasBeenReady) return agent.end({ ...BY_MANAGER, state: "failed", reason: message, code, next });
-  // Unless it follows a crash, a failed start points to the environment, such as an API key missing after `cotal up`.
+  // A failed start counts as a crash only if the previous launch crashed. Otherwise the likely cause is the
+  // environment, such as an API key missing after `cotal up`, so throw to make `supervise` retry with backoff.
   if (!wasReady && record.crashes.at(-1)?.launch !== record.launches - 1) throw new CotalError(code, message);
   // A runner that cannot reach the token exchange or the broker keeps trying until its start times out.
   if (!wasReady && code === ErrorCode.DeadlineExceeded) throw new CotalError(code, message);
@@ -169,7 +170,8 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await advanceName(context, record, { state: "draining" });
   if (!hasRunner && record.hasBeenReady)
     await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
-  // Children need their parent's grant to notify their senders. Any that are missed end at their next identity check.
+  // Despawn children first: they need their parent's grant to tell waiting senders that no answer will come. A child
+  // that is missed ends at its next identity check.
   await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   await context.identities.retire(credentialOf(record));
   await withdrawStaleApprovals(agent);

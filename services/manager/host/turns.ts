@@ -1,4 +1,7 @@
-/** Passes `turn` and `ask` to an agent's runner, which stores the result under the turn's id. Enforces permits. */
+/**
+ * Passes `turn` and `ask` to an agent's runner, which stores the result under the turn's id. Also enforces the spawn's
+ * `permits`, which limit the number of these turns and the time since the spawn.
+ */
 import { isCode } from "../../../shared/broker/errors.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";

@@ -62,7 +62,7 @@ export async function locate(context: RoutingContext, caller: Caller, ref: Agent
 
 export async function assertMayChange(context: RoutingContext, caller: Caller, agent: Found["info"]): Promise<void> {
   if (agent.spawnedBy === dotForm(caller.principal)) return;
-  // A forked run continues with the agents of the original.
+  // A run may change another run's agents, because a fork continues with the agents of the original.
   const isEligible = !isRunActor(caller.principal.actor) || agent.run !== undefined;
   if (isEligible && !(await actsForAgent(context, caller))) return;
   throw notExecuted(

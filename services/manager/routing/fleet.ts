@@ -1,4 +1,6 @@
-/** Runs host operations on any manager of the space: directly on this one, and with the `peer` command on others. */
+/**
+ * Runs the operations of `../host-api.ts` on any manager: directly on this one, and with the `peer` command on others.
+ */
 import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
 import { resultOf } from "../../../shared/client/rpc/caller.ts";
 import type { Rail } from "../../../shared/client/rpc/rail.ts";
@@ -61,7 +63,7 @@ export function createFleet({ executor, state, closing }: HostContext, local: Ho
           (thrown: unknown) => gathered.failures.push({ manager, error: toCotalError(thrown) }),
         );
       await Promise.all(managers.map(ask));
-      // A killed manager stays registered. Once it has no agents, nothing is missing without it.
+      // A killed manager stays registered. If it has no agents, the result is complete without it, so ignore it.
       const failures = gathered.failures.filter(
         (failure) => !isNotRunning(failure) || required.includes(failure.manager),
       );

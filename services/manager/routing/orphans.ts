@@ -1,6 +1,8 @@
 /**
- * Repairs names whose agent no manager has a record of. A crash can leave one just after its claim. A restore without
- * the manager's data directory leaves all of them, and those agents are started again with new conversations.
+ * Repairs agent names that are claimed in the shared state but have no record on a manager's disk.
+ *
+ * If a manager crashed between claiming a name and writing the record, the name is released. If a backup was restored
+ * without the manager's data directory, the agents are started again with new conversations.
  */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
@@ -20,6 +22,7 @@ export function orphanRepair(context: HostContext, agents: HostedAgents, fleet: 
   const { state, files, executor, log } = context;
   const startedAt = performance.now();
 
+  /** An agent that has not ended, but whose lifecycle no longer has an ACL row, must come from a backup. */
   const isRestored = async (row: RunningRow): Promise<boolean> =>
     agents.ended(row.agentId) === undefined &&
     (await state.capabilitiesOf({ principal: { owner: row.owner, actor: row.name }, uid: row.lifecycleUid })) ===

@@ -1,5 +1,6 @@
 /**
- * Stores checkpoints (§13.6). Any number of provisioners may do so at once.
+ * Stores checkpoints (§13.6). Each has two KV rows: a spec, which never changes, and a status. Any number of
+ * provisioners may write them at once.
  *
  * Invariants
  * 1. A checkpoint exists once its status does. The spec is written first, and repeating the request completes it.

@@ -1,9 +1,11 @@
 /**
- * `record`: reads and writes a custom endpoint's own records (§13.4).
+ * `record`: reads and writes a custom endpoint's own records (§13.4). A record has two halves, its spec and its status,
+ * each under its own KV key.
  *
  * Invariants
  * 1. Every write is a compare-and-set on one key, also after a delete.
- * 2. A record exists while its spec does. A status left by an interrupted delete never joins a later record.
+ * 2. A record exists while its spec does. Both halves carry a random `uid`, so a status left by an interrupted delete
+ *    never joins a later record.
  */
 import { randomUUID } from "node:crypto";
 import { isConflict } from "../../../shared/broker/errors.ts";

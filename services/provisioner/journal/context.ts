@@ -1,4 +1,4 @@
-/** What the canonicalizer and the goal writer of one space share. */
+/** Dependencies and helpers shared by the code that decides a space's submissions and records its goals. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import { type FactWriter, readDecision } from "../../../shared/broker/journal/facts.ts";
@@ -74,7 +74,7 @@ export async function authorize(
 ): Promise<number | undefined> {
   if (journal.isOpen || capability === undefined) return 0;
   const grant = await journal.readGrant(ledgerKey.acl(ref, ref.uid));
-  // Daemons and workflow runs have no such row. Their profiles alone give them built-in commands.
+  // Daemons have no ACL row. The broker's permissions alone decide which built-in commands they may submit.
   if (grant === undefined) return isCoreEndpoint(ref.endpoint) ? 0 : undefined;
   if (grant.capabilities.some((held) => containsCapability(held, capability))) return grant.revision;
   const { space, ledger } = journal;

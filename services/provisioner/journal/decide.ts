@@ -124,7 +124,10 @@ async function bindGoal(journal: Journal, { ref, fingerprint, sourceSeq }: Valid
   return false;
 }
 
-/** Two submissions with one id share a decision. Deciding the one that bound the goal first keeps both from failing. */
+/**
+ * Decides the submission that claimed the goal id. Submissions with the same id share one decision, so rejecting the
+ * conflicting one first would reject both.
+ */
 async function decideWinner(journal: Journal, endpoint: string, bind: BindFact): Promise<void> {
   const entry = await leaderGet(journal.store, journal.names.epj, bind.sourceSeq);
   if (entry === undefined) return;

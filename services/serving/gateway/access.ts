@@ -35,7 +35,9 @@ export class Access {
   readonly #store: ServingStore;
   readonly #readActor: ReadActor;
   readonly #keys = new LRUCache<string, KeyObject>({ max: MAX_CACHED, memoMethod: importKey });
-  /** Principals that have had a policy, whose name can therefore be looked up without waiting for it. */
+  /**
+   * Principals known to have had a policy. Their number is valid, so their actor is read in parallel with the policy.
+   */
   readonly #known = new LRUCache<number, true>({ max: MAX_CACHED });
   readonly #latest = new LRUCache<string, SharedRead>({ max: MAX_CACHED });
 

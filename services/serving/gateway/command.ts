@@ -1,9 +1,10 @@
 /**
- * The command route: stores a signed request as an input, then waits briefly for its outcome.
+ * The command route: appends a signed request to its service's log of inputs, then waits briefly for its outcome.
  *
  * Invariants
- * 1. The signed bytes are stored unchanged, once per sequence. Sending them again finds the same input.
- * 2. An exhausted quota refuses only new work. Retries and cancellations of pending operations still succeed.
+ * 1. The signed bytes are stored unchanged, once for each of the caller's sequence numbers. Sending them again finds
+ *    the same input.
+ * 2. An exhausted quota never refuses a retry. The storage quota also allows cancelling a pending operation.
  * 3. The end of a wait or a connection has no effect on the operation.
  */
 import { isCode } from "../../../shared/broker/errors.ts";

@@ -11,7 +11,7 @@ import type { Realm } from "./realm.ts";
 /** How often a waiting request reads the store, in case an announcement was lost. */
 export const POLL_MS = 1000;
 
-/** Both fields are absent until the owner has handled the input. */
+/** Both fields are absent until the service has processed the stored request. */
 export type Progress = {
   readonly rejection?: Stored<Rejection> | undefined;
   readonly operation?: Stored<Operation> | undefined;

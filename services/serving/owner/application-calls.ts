@@ -1,6 +1,7 @@
 /**
- * Calls applications. A grant must name its endpoint (§13.9), so each application gets its own credential and
- * connection, on first use. All have the same contract, so its digests are known without calling `describe`.
+ * Calls applications: the endpoints that handle services' operations. A grant must name its endpoint (§13.9), so each
+ * application gets its own credential and connection, on first use. All have the same contract, so its digests are
+ * known without calling `describe`.
  */
 import { randomBytes } from "node:crypto";
 import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";

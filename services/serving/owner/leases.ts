@@ -1,6 +1,7 @@
 /**
- * Runs the owner of each service whose lease this process can take. The lease only avoids duplicate work; commits are
- * fenced in `state.ts`. A service that fails is retried at the next scan and does not affect the others.
+ * Runs the owner (the loop that processes inputs) of each service whose lease this process can take. The lease only
+ * avoids duplicate work; commits are fenced in `state.ts`. A service that fails is retried at the next scan and does
+ * not affect the others.
  */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { waitAtMost } from "../../../shared/async/wait.ts";

@@ -1,4 +1,7 @@
-/** The timeout observer. It reports each passed deadline as an input, which orders the timeout against any reply. */
+/**
+ * Appends a timeout to the service's log of inputs when an operation's deadline passes. Replies go to the same log, so
+ * its order decides which came first.
+ */
 import type { Configuration, Invocation } from "../../../shared/protocol/serving/records.ts";
 import type { ServingStore } from "../store.ts";
 

@@ -1,10 +1,11 @@
 /**
- * Calls the application for each pending operation, and appends its reply as an input.
+ * Calls the application (the service's endpoint) for each pending operation, and appends its reply to the input log.
  *
  * Invariants
- * 1. A call is made only after its admission is committed.
- * 2. It is repeated, with the same key, until a reply is stored or the wait ends. A new owner repeats it too.
- * 3. A cancellation is sent once per owner. It is advice to the application, and its failure changes nothing.
+ * 1. A call is made only after the operation is committed as pending.
+ * 2. It is repeated, with the same idempotency key, until a reply is stored or the operation ends. A process that takes
+ *    over the service repeats it too.
+ * 3. Each process sends a cancellation only once. It is advice to the application, and its failure changes nothing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoffDelay } from "../../../shared/async/backoff.ts";

@@ -1,4 +1,7 @@
-/** The owner of one service: handles its inputs in order, with one commit for those that arrive together. */
+/**
+ * A service's owner is the one loop that changes its state; it is unrelated to an actor's owner. It processes the
+ * service's log of inputs (commands, replies and timeouts) in order, with one commit for those that arrive together.
+ */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
 import type { Input } from "../../../shared/protocol/serving/inputs.ts";
@@ -43,7 +46,7 @@ export async function runOwner(
     sendCalls(state.active);
     while (!signal.aborted) {
       const { inputs, isCaughtUp } = await queue.take();
-      // A reply that is already stored takes precedence, however long the owner was down.
+      // Force timeouts only when caught up, so that a stored reply wins however long the owner was down.
       const overdueAt = isCaughtUp ? Date.now() - graceMs : 0;
       if (inputs.length === 0 && state.active.slots.every(({ deadline }) => deadline >= overdueAt)) continue;
       const rejections = await state.commit(inputs, overdueAt);

@@ -1,5 +1,6 @@
 /**
- * An owner's view of its service, and the commit that changes it.
+ * Applies inputs to a service's state and commits the result, for the service's processing loop (its owner). The
+ * `Active` record holds the position in the input log and one slot for each pending operation.
  *
  * An atomic batch costs the broker many times more than one message, so most commits are one message: the `Active`
  * record, with the changed operations and rejections inside it. Those that are final are then copied to their own keys.
@@ -63,6 +64,7 @@ export class ServiceState {
    * input's rejection, if any. Calls must not overlap.
    */
   async commit(inputs: readonly Input[], overdueAt: number): Promise<(RejectionReason | undefined)[]> {
+    // An operation number above the highest ever submitted has no record, so it needs no read.
     for (const { command, origin } of inputs) {
       if (command?.kind !== "submit" || command.operation <= this.active.highestOperation) continue;
       this.#cache.set(servingKey.operation(origin.principal, command.operation).hex, ABSENT);

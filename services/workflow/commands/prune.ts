@@ -1,7 +1,7 @@
 /**
- * Deletes finished runs: their journal, program, output, log and start key. The small wire records remain.
+ * Deletes finished runs: their journal, program, output, log and idempotency key. Rows in the records bucket remain.
  *
- * Invariant: a run's row is replaced last, so a prune that was interrupted is completed by the next one.
+ * Invariant: a run's row is marked as pruned last, so a prune that was interrupted is completed by the next one.
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { apiRequest } from "../../../shared/broker/api.ts";

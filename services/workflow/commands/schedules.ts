@@ -2,9 +2,9 @@
  * Starts runs on a cron schedule.
  *
  * Invariants
- * 1. Every host fires every tick, with the tick's time as the start key, so a tick starts at most one run.
+ * 1. Every host fires every tick, with the tick's time as the idempotency key, so a tick starts at most one run.
  * 2. A schedule moves to its next tick only afterwards, so a crash repeats a tick and never loses it.
- * 3. Ticks that were missed during an outage start one run between them.
+ * 3. After an outage, one run starts, however many ticks were missed.
  */
 import { Cron } from "croner";
 import { z } from "zod";
@@ -127,7 +127,8 @@ async function fire(host: HostContext, key: string): Promise<void> {
   await updateSchedule(host, key, (current) => {
     if (current === undefined) return undefined;
     if (current.nextAt === row.nextAt) return { ...current, ...outcome, nextAt: nextTick(current, host.now()) };
-    // Another host skipped this tick just before the previous run ended.
+    // Another host has advanced the schedule. It may have skipped this tick just before the previous run ended, so
+    // record the run that this host started.
     return outcome.skipped === undefined && current.lastRunId === row.lastRunId
       ? { ...current, ...outcome }
       : undefined;

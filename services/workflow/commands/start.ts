@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. A run exists once its row does. The row is written last, so a host never sees a run without its program.
- * 2. A start key is bound to a run id first, and every later write is create-only. Repeating a start therefore
- *    completes the same run.
+ * 2. The caller's idempotency key is bound to a run id first, and every later write is create-only. Repeating a start
+ *    therefore finishes creating the same run.
  */
 import { randomBytes } from "node:crypto";
 import { retryOnConflict } from "../../../shared/broker/errors.ts";

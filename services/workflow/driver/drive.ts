@@ -21,6 +21,7 @@ import { endAsRevoked } from "./revocations.ts";
 export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued: () => boolean): Promise<void> {
   const claimed = await host.table.update(seen.runId, (row) => {
     if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
+    // A migration sets `heldUntil`. Until then, a run is claimed only to release it from its previous host.
     const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
     if (isHeld && row.host === undefined) return undefined;
     const heldUntil = isHeld ? row.heldUntil : undefined;

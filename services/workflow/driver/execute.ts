@@ -1,8 +1,9 @@
 /**
- * Runs a loaded run's program until it ends, has nothing to do but wait, or must give way.
+ * Runs a loaded run's program until it ends, has nothing to do but wait, or must be released early, for example at
+ * shutdown or to make room for a queued run.
  *
- * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts, because a
- * call that is cut off has an unknown outcome.
+ * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts, because a call
+ * that is cut off has an unknown outcome.
  */
 import { deferred } from "../../../shared/async/deferred.ts";
 import { type Diagnostic, type JournalEntry, type RunResult, execute } from "../../../shared/language/index.ts";
@@ -46,6 +47,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   let decision: Stop | undefined;
   let drainUntil: number | undefined;
 
+  // A call is sent only after its pending entry is stored, so withholding that entry keeps it from starting.
   const append = (entry: JournalEntry): Promise<void> =>
     (drainUntil !== undefined || host.stopping.aborted) && entry.kind === "call" && entry.state === "pending"
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))

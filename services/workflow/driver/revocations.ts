@@ -22,7 +22,9 @@ export async function endRevokedRuns(host: HostContext): Promise<void> {
   }
 }
 
-/** Does nothing if the run has ended, which also makes its logins fail. */
+/**
+ * Fails the run as revoked, unless it has already ended: an ended run's logins are denied too, without a revocation.
+ */
 export async function endAsRevoked(host: HostContext, { runId }: RunRow, error: RunRevoked): Promise<void> {
   if ((await host.table.read(runId))?.end !== undefined) return;
   await recordRevocation(host, runId);

@@ -1,4 +1,7 @@
-/** The effects that direct agents: `spawn`, `turn`, `ask`, `monitor` and `conclave`. The manager performs them. */
+/**
+ * The effects that direct agents: `spawn`, `turn`, `ask`, `monitor` and `conclave`, which temporarily joins several
+ * agents to one channel. The manager performs them.
+ */
 import { z } from "zod";
 import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
@@ -42,7 +45,9 @@ const Conclave = z.object({ channel: z.string(), guests: z.array(z.string()) });
 const shortId = (requestId: string): string => digestHex(digestOf(requestId)).slice(0, 10);
 const conclaveChannel = (runId: string, name: string): string => `conclave.${runId}.${name}`;
 
-/** A fork marks as `refused` the spawns that it repeats. Those entries name the parent's agents. */
+/**
+ * Skips `refused` entries: a fork marks the spawns that it repeats that way, and they name the original run's agents.
+ */
 const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
   entries.flatMap(({ kind, status, external }) =>
     kind === "spawn" && status !== "refused" ? (Spawned.safeParse(external).data ?? []) : [],
@@ -61,7 +66,8 @@ export const spawn: Effect<"spawn"> = {
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
     if (goal.state === "uncertain") return followSlowStart(run, goal, handle);
-    // Only this step uses the name. After a restore, its agent can exist although the goal does not.
+    // `already-exists` counts as success, because only this step uses the name. After a restore, its agent can exist
+    // although the goal does not.
     if (goal.state !== "succeeded" && goal.error?.code !== ErrorCode.AlreadyExists) return failureOf(goal);
     return succeeded(handle, goal.at);
   },

@@ -39,6 +39,7 @@ export const call: Effect<"call"> = {
     if (!request.resumed) return attempt(run, request, FIRST_ATTEMPT);
     const { nextAt, ...before } = (await readAttempts(run, request))?.value ?? FIRST_ATTEMPT;
     if (before.submittedTo !== undefined) return submit(run, request);
+    // No retry was scheduled, so the step may have been interrupted after its request was sent.
     if (nextAt === undefined) return attempt(run, request, { ...before, mayHaveRun: true });
     if (nextAt > run.host.now()) return waiting({ at: nextAt });
     await writeAttempts(run, request, before);

@@ -74,7 +74,7 @@ export function createDispatcher(run: EffectContext): Dispatcher {
         telemetry.stepEnded(progress.status);
         return progress;
       }
-      // An effect that was cancelled or unloaded stays here, and the engine no longer awaits it.
+      // For a cancelled or unloaded effect this never resolves, which is safe because the engine no longer awaits it.
       await new Promise<void>((resolve) => {
         if (open.has(request.requestId))
           effect.wait = { wake: progress, since: now(), stop: watcher.when(progress, resolve) };

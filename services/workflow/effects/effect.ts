@@ -20,7 +20,9 @@ export type Effect<K extends EffectKind> = {
   prepare?(run: EffectContext, request: EffectRequest<K>): Promise<Json>;
   /** Starts the effect if necessary, and reports its progress. */
   advance(run: EffectContext, request: EffectRequest<K>): Promise<Progress>;
-  /** Reports progress without starting anything. It lets a race be won by a step that ended while no host looked. */
+  /**
+   * Reports progress without starting anything, so that a step which ended while the run was unloaded can win a race.
+   */
   peek?(run: EffectContext, request: EffectRequest<K>): Promise<Progress | undefined>;
   stop?(run: EffectContext, step: RecordedStep): Promise<void>;
 };

@@ -126,7 +126,10 @@ function crashFailure(dir: string): NonNullable<RunnerStatus["failure"]> {
   return { code: ErrorCode.Unavailable, message: "the agent's runner was killed or crashed", next };
 }
 
-/** A process group without its leader is known to be the agent's only if the runner has `justExited`. */
+/**
+ * Kills what an exited runner left running, and returns its final status. If the agent program has exited too, its
+ * process group is killed only if the runner has `justExited`, because later the group's id may have been reused.
+ */
 async function cleanUp(dir: string, justExited = false): Promise<RunnerStatus> {
   const { program, ...last } = readStatus(dir);
   if (program !== undefined && (isAlive(program) || (justExited && identify(program.pid) === undefined))) {

@@ -32,12 +32,15 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
   const isVisible = (id: string): boolean => id === session.me.id || accepts(id);
   return {
     history: async (...args) => (await session.history(...args)).filter(({ from }) => isVisible(from.id)),
-    // Peers write their own name, role and activity.
+    // Peers write their own name, role and activity, so the roster could also carry unwanted text to the model.
     roster: async () => (await session.roster()).filter(({ id }) => isVisible(id)),
   };
 }
 
-/** A message to the requester is the answer. Any other is sent on the requester's behalf, who gets the outcome. */
+/**
+ * Links each send to the request that the turn is handling. A message to the requester counts as the answer. Any other
+ * is recorded as a question on the requester's behalf, so that the turn which reads its reply can answer the requester.
+ */
 function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
   const { session } = host;
   return {
@@ -87,7 +90,10 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   return recorded.finally(() => sending.delete(recorded));
 }
 
-/** Lets a turn wait for replies and posts, which are acknowledged with it. Other requests wait for their own turn. */
+/**
+ * Lets the model read replies and posts during a turn. They are acknowledged when the turn ends. New requests are not
+ * returned, because each gets its own turn.
+ */
 function turnInbox(host: ToolHost): BatchInbox {
   const { queue } = host;
   const readable = (turn: Turn | undefined): Input[] =>

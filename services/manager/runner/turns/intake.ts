@@ -10,7 +10,7 @@ import { isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.
 import type { Input } from "./store.ts";
 import type { TurnContext } from "./turn.ts";
 
-/** Posts and mentions share the session's 192 unacknowledged copies, so posts must leave some for mentions. */
+/** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
 const MAX_QUIET_POSTS = 30;
 const MAX_POSTS = 120;
 /** Live channels have no backpressure, so mentions need a limit too. */

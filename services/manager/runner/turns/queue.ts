@@ -101,7 +101,10 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     return oldest === undefined ? undefined : { inputs: posts, dueAt: oldest.at + batchMs };
   }
 
-  /** Role requests are left out because another holder may get them, and the manager repeats workflow turns. */
+  /**
+   * Saves unfinished requests and replies for the next runner. Role requests are left out because another holder may
+   * get them, and workflow turns because the manager sends them again.
+   */
   #recordUnread(): void {
     const own = this.all().filter(({ kind }) => kind === "request" || kind === "reply");
     this.#store.state.unread = fitting(own, MAX_SAVED_LENGTH);

@@ -1,4 +1,7 @@
-/** Automatic replies, and the rule that keeps them from looping: an agent's reply never gets one. */
+/**
+ * Decides which messages expect an answer, and sends a turn's final text as that answer. An agent's reply is never
+ * answered automatically, so two agents cannot keep replying to each other.
+ */
 import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
 import type { Session } from "../../../../shared/client/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/protocol/base/errors.ts";

@@ -47,7 +47,7 @@ export async function refuseUnread(session: Session, { state, save }: Store): Pr
 
 const ignore = (): void => undefined;
 
-/** Does the same for an agent that has no session of its runner. Call it before the agent's credential is revoked. */
+/** Runs `refuseUnread` on a new session, for an agent whose runner is gone. Call it before revoking the credential. */
 export async function notifyRetired(dir: string): Promise<void> {
   const options = managedAgent(join(dir, AgentFile.Access));
   const session = await connect({ ...options, presence: false, signal: AbortSignal.timeout(CONNECT_MS) });

@@ -1,4 +1,4 @@
-/** What a runner leaves for its successor. Every list is bounded. */
+/** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
 import { join } from "node:path";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
@@ -40,11 +40,11 @@ export type StoredState = {
   paused?: string | undefined;
   /** Channels that were joined (true) or left (false) since the spawn. */
   channels: [channel: string, joined: boolean][];
-  /** Unacknowledged messages. The broker redelivers them only after its ack wait, which is too long to wait for. */
+  /** Unacknowledged messages, saved so that the next runner need not wait for the broker to redeliver them. */
   unread: Input[];
   /** Keys of the latest finished inputs, to recognise those redeliveries. */
   handled: string[];
-  /** For each input whose last turn did not end well, the number of such turns that carried nothing else. */
+  /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
   failures: [key: string, count: number][];
   delegations: Delegation[];
   /** The files of stored workflow results. */

@@ -50,7 +50,7 @@ export class Turn {
 
   readonly #context: TurnContext;
   readonly #driver: Driver;
-  /** Only an input that is retried alone has any. */
+  /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
   #phase: "prompting" | "interrupted" | "timed-out" | "settling" = "settling";
   #timer: NodeJS.Timeout | undefined;

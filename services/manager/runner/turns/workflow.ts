@@ -17,7 +17,9 @@ export const MAX_NOTE_LENGTH = 8000;
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
   readonly get: (key: string) => WorkflowTurn | undefined;
-  /** Settles a turn in which the model called neither tool, unless it is an ask with attempts left. */
+  /**
+   * Settles a turn that ended without `cotal_yield` or `cotal_answer`. An unanswered ask with attempts left is retried.
+   */
   readonly settleWithText: (key: string, text: string) => void;
   /** Does nothing unless `key` names an open workflow turn. */
   readonly settle: (key: string, outcome: TurnOutcome) => void;
