@@ -32,12 +32,16 @@ export function permissionsOf(rows: readonly Row[], account: Account): Permissio
 
 /** Drops rows that another row covers, so that `a.*` adds no deny when `a.>` is also granted. */
 function withoutContained(subs: readonly SubRow[]): SubRow[] {
-  // Comparing the text before the first wildcard first keeps this fast for hundreds of rows.
-  const patterns = subs.flatMap(({ subject, queue }) =>
-    queue === undefined ? [{ subject, prefix: subject.split(/[*>]/, 1)[0] ?? "" }] : [],
-  );
+  // Comparing the text around the wildcards first keeps this fast for hundreds of rows.
+  const patterns = subs.flatMap(({ subject, queue }) => {
+    const literals = subject.split(/[*>]/);
+    return queue === undefined ? [{ subject, prefix: literals[0] ?? "", suffix: literals.at(-1) ?? "" }] : [];
+  });
   const isCovered = (inner: string): boolean =>
-    patterns.some(({ subject, prefix }) => inner.startsWith(prefix) && subject !== inner && contains(subject, inner));
+    patterns.some(
+      ({ subject, prefix, suffix }) =>
+        inner.endsWith(suffix) && inner.startsWith(prefix) && subject !== inner && contains(subject, inner),
+    );
   return subs.filter((row) => row.queue !== undefined || !isCovered(row.subject));
 }
 
