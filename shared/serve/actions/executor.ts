@@ -169,5 +169,12 @@ export class GoalExecutor {
 function canRun({ compiled, contract }: ServedCommand, { contractDigests, request }: AcceptanceFact): boolean {
   if (contract.class !== "journal") return false;
   if (contractDigests.input === contract.inputDigest) return true;
-  return compiled.declaration.input?.safeParse(request.args ?? null).success === true;
+  // As in `parseIncoming`, missing arguments can stand for any empty value.
+  const candidates = request.args === undefined || request.args === null ? [null, undefined, {}] : [request.args];
+  try {
+    return candidates.some((args) => compiled.declaration.input?.safeParse(args).success);
+  } catch {
+    // The schema has an asynchronous refinement. The attempt runs it, and fails the goal if the arguments are invalid.
+    return true;
+  }
 }
