@@ -49,6 +49,7 @@ export async function pictureOf(store: NatsConnection): Promise<Picture> {
 
 const ROUTINES: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^\$KV\.cotal_leases_[^.]+\.lease\.provisioner\.checkpoint$/, ["validAtMs"]],
+  [/^\$KV\.cotal_leases_[^.]+\.lease\.delivery\.marker\./, ["row", "seq"]],
   [
     /^\$KV\.cotal_leases_[^.]+\.lease\.(?:delivery|provisioner)\./,
     ["at", "epoch", "holder", "principal", "ready", "v"],

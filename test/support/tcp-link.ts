@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, type Socket, connect, createServer } from "node:net";
 import { onTestFinished } from "vitest";
 
-export async function startLink(brokerPort: number) {
+export async function startLink(brokerPort: number, onFinished: (close: () => void) => void = onTestFinished) {
   const sockets = new Set<Socket>();
   let stalled: { readonly to: Socket; readonly chunk: Buffer }[] | undefined;
   let forwarded = "";
@@ -31,7 +31,7 @@ export async function startLink(brokerPort: number) {
     stalled = undefined;
     for (const socket of sockets) socket.destroy();
   };
-  onTestFinished(() => {
+  onFinished(() => {
     server.close();
     cut();
   });

@@ -5,6 +5,7 @@ import { type CotalError, ErrorCode } from "../../../shared/protocol/base/errors
 import { failure } from "../../support/refusal.ts";
 import { type SignInWorld, signInWorld } from "../../support/sign-in-world.ts";
 import { ID_TOKEN, OWNER } from "../../support/small-exchange.ts";
+import { startLink } from "../../support/tcp-link.ts";
 import { until } from "../../support/until.ts";
 import { sleep } from "../../support/process-usage.ts";
 
@@ -247,10 +248,14 @@ describe.concurrent("callout denials", () => {
 
   test("reuses the bearer token after a broker outage", async (context) => {
     const { broker, exchange, respond, open } = await world(context);
-    const { count } = await open();
+    // The link holds the login until the callout is served, because a broker can reject an unanswered one.
+    const link = await startLink(broker.port, context.onTestFinished);
+    const { count } = await open({ servers: [link.url] });
+    link.stall();
     await broker.kill();
     await broker.restart();
     await respond();
+    link.cut();
     await until("it is up", () => count("up") === 1, 40_000);
     expect(exchange.requestTimes).toHaveLength(1);
   });

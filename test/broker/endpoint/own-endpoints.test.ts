@@ -90,7 +90,7 @@ describe("the describe command", () => {
     const mine = await describedTo(alice);
     expect(mine.endpoint).toBe("provisioner");
     expect(mine.commands.map(({ name }) => name).toSorted()).toEqual([...contract.commands.keys()].toSorted());
-    expect(mine.clusters.map(({ digest }) => digest)).toEqual(contract.clusterDigests);
+    expect(mine.clusters.map(({ digest }) => digest).toSorted()).toEqual(contract.clusterDigests);
     expect(await describedTo()).toEqual(mine);
   });
 

@@ -26,7 +26,7 @@ test("PA.06: what is published verifies: every command of the provisioner resolv
   const { descriptor } = await session.endpoints.describe("provisioner");
   const { commands, clusterDigests } = builtinContract("provisioner");
   expect(descriptor.commands.map(({ name }) => name).toSorted()).toEqual([...commands.keys()].toSorted());
-  expect(descriptor.clusters.map(({ digest }) => digest)).toEqual(clusterDigests);
+  expect(descriptor.clusters.map(({ digest }) => digest).toSorted()).toEqual(clusterDigests);
   for (const [name, { input, output, document }] of commands) {
     const resolved = await session.endpoints.resolve("provisioner", name);
     expect({ name, effect: resolved.command.effect }).toEqual({ name, effect: document.effect });

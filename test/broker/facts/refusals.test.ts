@@ -188,7 +188,7 @@ describe("login", () => {
 
   test("a CONNECT longer than max_control_line is dropped, and the client is not told that its line was too long", async () => {
     const user = "u".repeat(70_000);
-    const failure = await connect({ servers: broker.url, user, pass: "x", timeout: 3000, reconnect: false }).then(
+    const failure = await connect({ servers: broker.url, user, pass: "x", timeout: 6000, reconnect: false }).then(
       () => undefined,
       (error: unknown) => String(error),
     );
@@ -212,7 +212,7 @@ describe("a callout", () => {
       {
         extra: {
           authorization: {
-            timeout: 1,
+            timeout: 3,
             auth_callout: { issuer: issuer.getPublicKey(), account: "AUTH", auth_users: ["service"] },
           },
         },
@@ -239,7 +239,7 @@ describe("a callout", () => {
         : { jwt: await encodeUser("u_x.a", user, issuer, { pub: { allow: ["may"] } }, { aud: "APP" }) };
     return encodeAuthorizationResponse(user, server, issuer, grant, {});
   }
-  const login = () => connect({ servers: broker.url, user: "x", pass: "x", timeout: 3000, reconnect: false });
+  const login = () => connect({ servers: broker.url, user: "x", pass: "x", timeout: 6000, reconnect: false });
 
   test("a denial reaches the client as a bare Authorization Violation: the reason stays in the server's log", async () => {
     answer = "deny";

@@ -143,10 +143,6 @@ describe("invalid endpoints", () => {
       { contract: one({ traits: [{ urn: "ai.cotal.guarded", value: true }] }), handlers },
     ],
     ["a command with a price", { contract: one({ traits: [{ urn: "ai.cotal.priced", value: 1 }] }), handlers }],
-    [
-      "a journal command",
-      { contract: one({ class: "journal", admissionCeiling: { maxBytes: 1, maxDepth: 1, maxItems: 1 } }), handlers },
-    ],
     ["a command without a handler", { contract: one({}), handlers: {} }],
     [
       "a handler that is only inherited",

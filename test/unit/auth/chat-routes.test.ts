@@ -171,7 +171,8 @@ describe("W10.31 every rejection reports an outcome", () => {
     const { rig, post } = await routesOf({ idp: { verify: () => Promise.resolve({ ok: false, fault }) } });
     const before = rig.ledger.writes.length;
     for (const path of PATHS) {
-      expectRefusal(await post(path), fault === ProofFault.Unreachable ? 503 : 401, `proof-${fault}`);
+      const isServerFault = fault === ProofFault.Unreachable || fault === ProofFault.IssuerMisconfigured;
+      expectRefusal(await post(path), isServerFault ? 503 : 401, `proof-${fault}`);
     }
     expect(rig.ledger.writes.length).toBe(before);
   });

@@ -20,7 +20,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   limits: "set show",
   mcp: "config",
   run: "answer cancel check fork list migrate prune resume schedule show simulate start",
-  serving: "cancel expire list policy publish result retire send status submit",
+  serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add show",
   task: "cancel status",

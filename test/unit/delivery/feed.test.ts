@@ -304,12 +304,17 @@ describe("W8.19 display only", () => {
     const tree = gitTree(join(import.meta.dirname, "..", "..", ".."));
     const named = tree.files
       .filter((file) => /^(shared|services|cli|launcher)\/.*\.ts$/.test(file))
-      .filter((file) =>
+      // The manager has a command named "membership".
+      .map((file) => ({
+        file,
+        text: tree.read(file).replaceAll(/manager|agents/.test(file) ? '"membership"' : "", ""),
+      }))
+      .filter(({ text }) =>
         /bucket\.membership\b|cotal_membership_|(?<!kind: |const header = .*)"membership"|membership-feed\.ts/.test(
-          tree.read(file),
+          text,
         ),
       );
-    expect(named.toSorted()).toEqual([
+    expect(named.map(({ file }) => file).toSorted()).toEqual([
       "services/delivery/feed/bucket.ts",
       "services/delivery/feed/feed.ts",
       "services/delivery/feed/members.ts",
