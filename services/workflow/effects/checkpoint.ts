@@ -26,6 +26,14 @@ export const checkpoint: Effect<"checkpoint"> = {
   },
 };
 
+const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
+
+function fitPrompt(prompt: string): string {
+  return prompt.length <= MAX_PROMPT_LENGTH
+    ? prompt
+    : prompt.slice(0, MAX_PROMPT_LENGTH - CUT_NOTICE.length) + CUT_NOTICE;
+}
+
 function create({ host, row, admission }: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
   const { prompt, schema, to } = request.input;
   return host.checkpoints.create({
@@ -33,7 +41,7 @@ function create({ host, row, admission }: EffectContext, request: EffectRequest<
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema && jsonSchemaOf(schema),
     approval: {
-      prompt: prompt.slice(0, MAX_PROMPT_LENGTH).toWellFormed() || request.name,
+      prompt: fitPrompt(prompt).toWellFormed() || request.name,
       owner: admission.caller.owner,
       approver: request.attempt > 0 ? to : undefined,
       source: `run ${row.runId}`,
