@@ -37,6 +37,8 @@ describe("cotal up", () => {
           "endpoints",
           "evict-principals",
           "frontier",
+          "goal",
+          "goals",
           "groups-show",
           "history",
           "members",

@@ -61,7 +61,7 @@ describe("channels", () => {
   test.each([
     [["dm", "bob"], /^write it like cotal dm \[options\] <who> <text\.\.\.>$/],
     [["actor", "rotate"], /^write it like cotal actor rotate \[options\] <who>$/],
-    [["dm", "bob", "x", "--loud"], /^run cotal dm --help$/],
+    [["dm", "bob", "x", "--loud"], /^put -- before text .* run cotal dm --help$/],
     [["join", "general"], /cotal tail --channel/],
     [["task", "status", "x7f"], /cotal trace ID/],
   ])("A.08: %j is a usage error that shows the command's syntax", async (args, how) => {
@@ -376,6 +376,7 @@ describe("locating the space", () => {
     expect(ran.out.split("\n").filter((line) => line.includes("npx cotal"))).toEqual([
       matching(new RegExp(`tail .*--state ${plane.state}`)),
       matching(new RegExp(`send .*--state ${plane.state}`)),
+      matching(new RegExp(`console .*--state ${plane.state}`)),
       matching(new RegExp(`down --state ${plane.state}`)),
     ]);
   });

@@ -227,7 +227,7 @@ describe("rejected starts", () => {
     expect(ran.items()[0]).toMatchObject({
       kind: "error",
       code: "failed-precondition",
-      next: matching(/install nats-server/),
+      next: matching(/cotal broker install/),
     });
   });
 });

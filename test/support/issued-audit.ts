@@ -93,6 +93,8 @@ export async function auditIssues(
   };
 }
 
+const DELEGATED_VIEWS = new Set<unknown>(["session-caller", "session-server", "handle-holder"]);
+
 const isUserKey = (text: string): boolean => /^U[A-Z2-7]{55}$/.test(text);
 
 type Act = {
@@ -124,8 +126,14 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
       if (data.length === 0) return;
       keys.add(key);
       if (!key.startsWith("natkey.")) return;
-      const row = JSON.parse(new TextDecoder().decode(data)) as Omit<Act, "owner" | "actor"> & { connId: string };
-      evidence.push({ key, connId: row.connId, root: `cred.${row.lifecycleUid}.${row.credentialId}` });
+      const row = JSON.parse(new TextDecoder().decode(data)) as Omit<Act, "owner" | "actor"> & {
+        connId: string;
+        view?: string;
+      };
+      // Attach sessions and handles all use one connection name.
+      const connId =
+        DELEGATED_VIEWS.has(row.view) && isUserKey(row.connId.split("_")[1] ?? "") ? "delegated" : row.connId;
+      evidence.push({ key, connId, root: `cred.${row.lifecycleUid}.${row.credentialId}` });
     });
   } finally {
     await store.close();
@@ -136,7 +144,7 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
     if (!keys.has(root)) continue;
     add(connId, key);
     // An endpoint instance names its connection by its id alone.
-    add(connId.split("_")[0] ?? "", key);
+    if (connId.includes("_")) add(connId.split("_")[0] ?? "", key);
     add(key.slice("natkey.".length), key);
   }
   for (const key of keys) {

@@ -60,11 +60,14 @@ const own = (): string[] => [
 ];
 const presence = (): string => `$KV.cotal_presence_${S}.${dot(mallory)}`;
 
+/** It reads, and discards, the invalid timer requests that one test publishes. */
+const isTimerWriter = (what: string): boolean => what.startsWith("consumer timerw_");
+
 /** Asserts that only the attacker's own messages were added. */
 function expectUnmoved({ added, lost, moved }: Difference): void {
   expect(lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence"))).toEqual([]);
   // Its own inbox moves when it pulls.
-  expect(moved.filter((what) => !what.startsWith(`consumer dm_${dash(mallory)} `))).toEqual([]);
+  expect(moved.filter((what) => !isTimerWriter(what) && !what.startsWith(`consumer dm_${dash(mallory)} `))).toEqual([]);
   expect(added.filter(({ subject }) => ![...own(), presence()].includes(subject))).toEqual([]);
   // A PubAck, a status or a copy of something stored would show in the bytes.
   expect(
@@ -440,7 +443,8 @@ describe("W9.19 W2.01 an unrestricted front user", () => {
     for (const subject of subjects) for (const headers of HEADER_TRICKS) await put(root, subject, "tricked", headers);
     await new Promise((resolve) => setTimeout(resolve, 300));
     const { added, lost, moved } = await changes();
-    expect([lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence")), moved]).toEqual([[], []]);
+    expect(lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence"))).toEqual([]);
+    expect(moved.filter((what) => !isTimerWriter(what))).toEqual([]);
     expect([...new Set(added.map(({ subject }) => subject))].filter((subject) => !subjects.includes(subject))).toEqual(
       [],
     );
