@@ -8,7 +8,7 @@ import { CHECKOUT, type Cli, cliAt, scratchDirectory } from "./release.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 
-const SNAPSHOT = join(import.meta.dirname, "surface.txt");
+const RELEASED = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8").trimEnd().split("\n");
 const ENTRY_POINTS = {
   cotal: "shared/client/index.ts",
   "cotal/endpoint": "shared/endpoint/index.ts",
@@ -37,6 +37,8 @@ async function commandsOf(cli: Cli, path: string[] = []): Promise<string[]> {
   ];
   if (path.length > 0 && !help.includes("\nCommands:")) return names;
   for (const name of captures(help, /^ {2}(?!help|cotal|npx)([a-z][\w-]*)/gm)) {
+    // Each command costs a process, and newer ones are not compared.
+    if (!RELEASED.some((line) => line.startsWith(["command cotal", ...path, name].join(" ")))) continue;
     names.push(...(await commandsOf(cli, [...path, name])));
   }
   return names;
@@ -67,6 +69,5 @@ async function surfaceOf(root: string) {
 
 test("every released export, command, flag, metric, setting and compose service still exists", async () => {
   const current = await surfaceOf(CHECKOUT);
-  const released = readFileSync(SNAPSHOT, "utf8").trimEnd().split("\n");
-  expect(released.filter((name) => !current.has(name))).toEqual([]);
+  expect(RELEASED.filter((name) => !current.has(name))).toEqual([]);
 });
