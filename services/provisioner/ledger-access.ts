@@ -95,7 +95,7 @@ export async function directAccess(
         random: randomBytes,
       });
     },
-    recordLogin: (login) => recordLogin(ledger, login, "direct"),
+    recordLogin: (login) => recordLogin(ledger, login, "direct").then(() => undefined),
     ownerOf: (text) => staticOwner(keys.ownerSecret, text),
   };
 }

@@ -8,7 +8,9 @@ import { CHECKOUT, type Cli, cliAt, scratchDirectory } from "./release.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 
-const RELEASED = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8").trimEnd().split("\n");
+const RELEASED = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8")
+  .trimEnd()
+  .split("\n");
 const ENTRY_POINTS = {
   cotal: "shared/client/index.ts",
   "cotal/endpoint": "shared/endpoint/index.ts",

@@ -4,7 +4,7 @@ import { createSessionGoals } from "../../../shared/client/goals/session-goals.t
 import { notExecuted } from "../../../shared/protocol/base/errors.ts";
 
 test("a stored submission is not repeated under a new id when its decision cannot be read", async () => {
-  const request = vi.fn(async () => ({ data: Buffer.from('{"seq":1}') }));
+  const request = vi.fn<() => Promise<object>>(async () => ({ data: Buffer.from('{"seq":1}') }));
   const closed = () => new Promise(() => undefined);
   const nc = { request, closed, subscribe: () => undefined, isClosed: () => false, isDraining: () => false };
   const ask = () => Promise.reject(notExecuted("contract-mismatch", "the delivery service has another version"));
