@@ -60,14 +60,11 @@ const own = (): string[] => [
 ];
 const presence = (): string => `$KV.cotal_presence_${S}.${dot(mallory)}`;
 
-/** It reads, and discards, the invalid timer requests that one test publishes. */
-const isTimerWriter = (what: string): boolean => what.startsWith("consumer timerw_");
-
 /** Asserts that only the attacker's own messages were added. */
 function expectUnmoved({ added, lost, moved }: Difference): void {
   expect(lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence"))).toEqual([]);
   // Its own inbox moves when it pulls.
-  expect(moved.filter((what) => !isTimerWriter(what) && !what.startsWith(`consumer dm_${dash(mallory)} `))).toEqual([]);
+  expect(moved.filter((what) => !what.startsWith(`consumer dm_${dash(mallory)} `))).toEqual([]);
   expect(added.filter(({ subject }) => ![...own(), presence()].includes(subject))).toEqual([]);
   // A PubAck, a status or a copy of something stored would show in the bytes.
   expect(
@@ -434,17 +431,21 @@ describe("W9.19 W2.01 an unrestricted front user", () => {
       `cotal.${S}.epr.a.b`,
       `cotal.${S}.ept.a.b.1.t.schedule`,
     ];
-    for (const subject of subjects) await put(root, subject, "precious");
-    // Earlier tests left pulls waiting on this inbox. A redelivery to one of them would look like a change.
+    // Earlier tests left pulls waiting on this inbox, and a redelivery to one of them would look like a change. The
+    // timer writer would remove the invalid requests; it stays paused so that later tests do not see that either.
     const pause = `CONSUMER.PAUSE.DM_${S}.dm_${dash(mallory)}`;
-    expect(await api(store, pause, { pause_until: new Date(Date.now() + 3_600_000) })).toMatchObject({ paused: true });
+    const forAnHour = { pause_until: new Date(Date.now() + 3_600_000) };
+    for (const request of [pause, `CONSUMER.PAUSE.EPT_REQ_${S}.timerw_${S}`]) {
+      expect(await api(store, request, forAnHour)).toMatchObject({ paused: true });
+    }
     onTestFinished(async () => void (await api(store, pause)));
+    for (const subject of subjects) await put(root, subject, "precious");
     before = await pictureOf(store);
     for (const subject of subjects) for (const headers of HEADER_TRICKS) await put(root, subject, "tricked", headers);
     await new Promise((resolve) => setTimeout(resolve, 300));
     const { added, lost, moved } = await changes();
     expect(lost.filter(({ stream }) => !stream.startsWith("KV_cotal_presence"))).toEqual([]);
-    expect(moved.filter((what) => !isTimerWriter(what))).toEqual([]);
+    expect(moved).toEqual([]);
     expect([...new Set(added.map(({ subject }) => subject))].filter((subject) => !subjects.includes(subject))).toEqual(
       [],
     );
