@@ -195,6 +195,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/goal.ts")).registerGoal,
     },
     {
+      name: "receipt",
+      summary: "Print or verify a signed receipt",
+      load: async () => (await import("./commands/receipt.ts")).registerReceipt,
+    },
+    {
       name: "cast",
       summary: "Send a command without waiting for a reply",
       load: async () => (await import("./commands/call.ts")).registerCall,
@@ -309,6 +314,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       name: "anchor",
       summary: "Manage the keys that may sign artifacts",
       load: async () => (await import("./commands/anchor.ts")).registerAnchor,
+    },
+    {
+      name: "trait",
+      summary: "Sign the guards and prices of commands",
+      load: async () => (await import("./commands/trait.ts")).registerTrait,
     },
     {
       name: "keys",

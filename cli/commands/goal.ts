@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { goalFailure } from "../../shared/client/goals/handle.ts";
 import type { Goal, Goals } from "../../shared/client/goals/types.ts";
+import { readTextFile } from "../../shared/files/text.ts";
 import type { GoalStatus } from "../../shared/protocol/api/goal-shapes.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { writeToken } from "../../shared/protocol/endpoint/forms.ts";
@@ -18,7 +19,7 @@ import { type Invocation, handle } from "../program.ts";
 import { type RequestOptions, addCommand, jsonText, parseTarget } from "./call.ts";
 import { endpointName } from "./endpoints.ts";
 
-type SubmitOptions = RequestOptions & { readonly id?: string; readonly detach?: boolean };
+type SubmitOptions = RequestOptions & { readonly id?: string; readonly detach?: boolean; readonly auth?: string };
 type GoalOptions = { readonly endpoint?: string };
 type ResumeOptions = GoalOptions & { readonly value?: string; readonly deny?: boolean; readonly note?: string };
 
@@ -29,6 +30,7 @@ export function registerSubmit(program: Command): void {
   const command = addCommand(program, "submit", description, "time to wait for acceptance")
     .addHelpText("after", examples(`submit com.example.deploy deploy --args '{"version":"1.2"}'`))
     .option("--id <id>", "the goal's id; submitting it again follows the same goal (default: random)", parseId)
+    .option("--auth <file>", "file with authorization data to send, such as a proof of payment")
     .option("-d, --detach", "print the goal's id and exit once it is accepted");
   handle<SubmitOptions>(command, submit);
 }
@@ -68,7 +70,11 @@ async function withGoals<T>(
   return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(session.goals));
 }
 
-function withGoal<T>(invocation: Invocation<GoalOptions>, text: string, run: (goal: Goal) => Promise<T>): Promise<T> {
+export function withGoal<T>(
+  invocation: Invocation<GoalOptions>,
+  text: string,
+  run: (goal: Goal) => Promise<T>,
+): Promise<T> {
   const id = parseId(text);
   return withGoals(invocation, async (goals) =>
     run(goals.open(invocation.options.endpoint ?? (await findEndpoint(goals, id)), id)),
@@ -92,7 +98,8 @@ async function submit(invocation: Invocation<SubmitOptions>, name = "", command 
   const { options, out } = invocation;
   const endpoint = endpointName(name);
   const args = await jsonArgument("--args", options.args);
-  const submitOptions = { id: options.id, deadlineMs: options.deadline, target: parseTarget(options) };
+  const auth = options.auth === undefined ? {} : { auth: readTextFile(options.auth).trim() };
+  const submitOptions = { ...auth, id: options.id, deadlineMs: options.deadline, target: parseTarget(options) };
   return withGoals(invocation, async (goals) => {
     const goal = await goals.submit(endpoint, command, args, submitOptions);
     out.item({ kind: "accepted", endpoint, id: goal.id }, ...(options.detach === true ? [goal.id] : []));

@@ -6,6 +6,7 @@
 import { leaderLast } from "../../shared/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
 import type { Artifact } from "../../shared/protocol/contract/artifact.ts";
+import type { FetchArtifact } from "../../shared/protocol/contract/closure.ts";
 import { planeSubject } from "../../shared/protocol/endpoint/planes.ts";
 import type { SpaceContext } from "./context.ts";
 
@@ -50,3 +51,11 @@ async function readStored(store: Store, digest: string): Promise<Uint8Array | un
 }
 
 const subjectOf = ({ space }: Store, digest: string): string => planeSubject(space, { plane: "epc", digest });
+
+export function artifactFetcher({
+  store,
+  names,
+  space,
+}: Pick<SpaceContext, "store" | "names" | "space">): FetchArtifact {
+  return async (digest) => (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+}

@@ -4,7 +4,12 @@
  * Invariant: its status says "ready" only once the endpoint is being served.
  */
 import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { AnchorCommand, PROVISIONER_ADMIN_COMMANDS, ProvisionerCommand } from "../../shared/grants/commands.ts";
+import {
+  AnchorCommand,
+  TraitCommand,
+  PROVISIONER_ADMIN_COMMANDS,
+  ProvisionerCommand,
+} from "../../shared/grants/commands.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { awaitStopReport, serveBuiltin } from "../../shared/service/endpoint.ts";
 import type { ServiceInstance } from "../../shared/service/join.ts";
@@ -18,6 +23,7 @@ import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
 import { startStateWriter } from "./checkpoints/service.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./commands/anchors.ts";
+import { traitHandlers } from "./serving/traits.ts";
 import { handleCheckHandlers } from "./commands/handle-check.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
@@ -29,6 +35,7 @@ const isStateCommand = (command: string): boolean => Object.values<string>(State
 export function provisionerLane(command: string): string {
   if (isOperatorCommand(command)) return "desk";
   if (isStateCommand(command) || Object.values<string>(AnchorCommand).includes(command)) return command;
+  if (Object.values<string>(TraitCommand).includes(command)) return command;
   return DAEMON_COMMANDS.includes(command) ? "daemons" : "members";
 }
 
@@ -50,6 +57,7 @@ export async function serveProvisioner(
     handlers: {
       ...provisionerHandlers(context, instanceId),
       ...handleCheckHandlers(context),
+      ...traitHandlers(context, instance.stateStore.nc),
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },

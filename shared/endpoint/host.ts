@@ -34,8 +34,12 @@ import { compileUserContract } from "../serve/user-schema/contract.ts";
 import { type Emit, createEmit } from "./events.ts";
 import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
 import { handleCheck } from "./handle-check.ts";
+import { anchorsOf } from "../client/signing/anchors.ts";
+import type { ReceiptOptions } from "./governed/context.ts";
+import { assertEnforceable, enforceTraits } from "./governed/enforce.ts";
+import { checkReceiptKey, receiptSigner } from "./governed/receipts.ts";
 
-export type HostedEndpoint = {
+export type HostedEndpoint = ReceiptOptions & {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
   readonly endpoint: string;
   readonly clusters: readonly ClusterDeclaration[];
@@ -87,6 +91,7 @@ const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 /** Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability. */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
+  assertEnforceable(contract, hosted);
   const session = await connect({ presence: false, ...options });
   try {
     return await registerAndServe(options, session, hosted, contract);
@@ -102,8 +107,12 @@ async function registerAndServe(
   hosted: HostedEndpoint,
   contract: Contract,
 ): Promise<Host> {
-  const { endpoint } = hosted;
+  const { endpoint, receiptKey } = hosted;
   const { space } = session.me;
+  if (receiptKey !== undefined) {
+    const check = () => checkReceiptKey(receiptKey, { space, endpoint }, anchorsOf(session).get);
+    await retryRegistration(check, hosted, options.signal);
+  }
   const user = newKey("user");
   const register = async (args: object, deadlineMs: number): Promise<RegisterAnswer> =>
     RegisterAnswer.parse(
@@ -121,7 +130,21 @@ async function registerAndServe(
   const instance = { endpoint, instanceId, epoch };
   const checkpoints = createCheckpoints({ call: session.call, ...instance });
   const onFault = hosted.onTrouble ?? (() => undefined);
-  const executor = createExecutor({ ...hosted, space, instanceId, epoch, contract, checkpoints, onFault });
+  const stopping = new AbortController();
+  const governed = { ...hosted, session, checkpoints, stopping: stopping.signal };
+  const handlers = enforceTraits(governed, contract, hosted.handlers);
+  const signReceipt = receiptKey && receiptSigner(receiptKey, session, instance);
+  const executor = createExecutor({
+    ...hosted,
+    handlers,
+    signReceipt,
+    space,
+    instanceId,
+    epoch,
+    contract,
+    checkpoints,
+    onFault,
+  });
   const connectOptions = servingConnectOptions(options, session, instanceId);
   let credential = registered.credential;
   const open = (): Promise<Incarnation> => {
@@ -140,7 +163,7 @@ async function registerAndServe(
         instanceId,
         epoch,
         contract,
-        handlers: hosted.handlers,
+        handlers,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),
@@ -159,7 +182,6 @@ async function registerAndServe(
   let current = await open();
   void executor?.attach(current.connection.nc);
   current.report(status("ready"));
-  const stopping = new AbortController();
   let finish: (cause: CotalError | undefined) => void = () => undefined;
   const closed = new Promise<CotalError | undefined>((resolve) => {
     finish = resolve;

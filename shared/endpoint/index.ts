@@ -11,6 +11,8 @@ export { type CallContext, type Guard, type HandlerTable, type Handlers, handler
 export type { ActionContext, CheckpointOptions } from "../serve/handlers.ts";
 export { UncertainOutcome } from "../protocol/journal/goal.ts";
 export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";
+export { type GuardDecision, defineGuard, governedTraits, guardedBy, priced } from "./governed/declare.ts";
+export type { ArgumentLimits, GuardRequest } from "../protocol/signed/guards.ts";
 export type { Emit } from "./events.ts";
 export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";
 /** The zod that this package uses. Schemas built with it match the types above, whichever zod the application has. */

@@ -29,6 +29,7 @@ import { badRequest } from "../protocol/base/errors.ts";
 import {
   ANYCAST_COMMANDS,
   AnchorCommand,
+  TraitCommand,
   FEED_COMMANDS,
   MEMBER_COMMANDS,
   MEMBER_READS,
@@ -231,6 +232,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...runOperatorRows(scope),
     ...delegationOperatorRows(scope),
     ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
+    ...commandRows(scope, Object.values(TraitCommand), "§13.7 sign governed traits"),
     ...managerStatusRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),

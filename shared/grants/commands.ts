@@ -31,6 +31,9 @@ export type ProvisionerCommand = (typeof ProvisionerCommand)[keyof typeof Provis
 /** Served by the provisioner: verifies the handle in a request that an endpoint has received. */
 export const HANDLE_CHECK = "handle-check";
 
+/** Served by the provisioner. An endpoint checks the signatures of governed traits, and the operator manages them. */
+export const TraitCommand = { List: "traits", Add: "trait-add", Check: "trait-check" } as const;
+
 /** Served by the auth service: actor management (§10) and ledger writes on behalf of other daemons. */
 export const AuthCommand = {
   ActorGrant: "actor-grant",
@@ -194,6 +197,7 @@ export const SERVE_COMMANDS: readonly string[] = [
   StateCommand.Checkpoint,
   StateCommand.Record,
   HANDLE_CHECK,
+  TraitCommand.Check,
 ];
 
 /** Administrative commands. The provisioner serves them on a second connection. */

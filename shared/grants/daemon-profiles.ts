@@ -33,6 +33,7 @@ import { LIVE_QUEUE, Plane, TAKE_QUEUE, spaceSubjects } from "../protocol/base/s
 import {
   PROVISIONER_ADMIN_COMMANDS,
   AnchorCommand,
+  TraitCommand,
   AuthCommand,
   EVICTION_COMMANDS,
   DeliveryCommand,
@@ -147,6 +148,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ...GENERAL_COMMANDS,
       ...Object.values(StateCommand),
       ...Object.values(AnchorCommand),
+      ...Object.values(TraitCommand),
       HANDLE_CHECK,
       DESCRIBE,
     ]),

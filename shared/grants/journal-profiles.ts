@@ -79,7 +79,7 @@ export function canonicalizerRows(
     ...[epj, epf, epc, bucketStream(bucket.records), bucketStream(bucket.acl)].map((stream) =>
       pub(store, jsApi.messageGet(stream), "§13.9 leader reads"),
     ),
-    ...(["dec", "quar", "goal", "eff"] as const).map((family) =>
+    ...(["dec", "quar", "goal", "eff", "receipt"] as const).map((family) =>
       pub(store, journal.factFilter(space, family), "§13.4 write facts"),
     ),
     ...[recordFilter("goal", "status"), recordFilter("oblig")].map((filter) =>

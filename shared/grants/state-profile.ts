@@ -30,14 +30,14 @@ export function watchRows(space: string): Row[] {
   ];
 }
 
-/** Allows writing checkpoints, their answers, trust anchors and endpoints' own records. A restore also needs this. */
+/** Allows writing checkpoints, their answers, anchors, traits and endpoints' own records. A restore also needs this. */
 export function stateRecordRows(space: string): Row[] {
   const halves = (["spec", "status"] as const).flatMap((half) => [
     recordFilter("cp", half),
     recordFilter("signer", half),
     customRecordFilter(half),
   ]);
-  return [...halves, recordFilter("answer")].map((filter) =>
+  return [...halves, recordFilter("answer"), recordFilter("trait")].map((filter) =>
     pub(
       store,
       kvKey(spaceNames(space).bucket.records, filter),

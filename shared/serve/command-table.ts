@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Every command has a handler, and every handler has a command.
- * 2. A command with a governed trait (signed metadata, which cannot be verified yet) is rejected.
+ * 2. A command with a governed trait (a guard or a price) is served only by a handler that enforces it.
  * 3. A command that targets another actor requires `checkTarget` (§13.1).
  */
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
@@ -29,6 +29,9 @@ export const DESCRIBE_CONTRACT: CommandContract = {
   outputDigest: "",
 };
 
+/** The handlers that check their command's governed traits before they run it. */
+export const enforcingHandlers = new WeakSet<Handler>();
+
 export function servedCommands(
   contract: Contract,
   handlers: HandlerTable,
@@ -40,17 +43,17 @@ export function servedCommands(
     [...contract.commands].map(([name, compiled]) => {
       const handle = Object.hasOwn(handlers, name) ? handlers[name] : undefined;
       if (handle === undefined) throw unservable(`the command ${name} has no handler`);
-      checkServable(compiled, checksTargets);
+      checkServable(compiled, handle, checksTargets);
       return [name, { compiled, contract: contractOf(compiled), handle }];
     }),
   );
 }
 
-function checkServable({ document }: CompiledCommand, checksTargets: boolean): void {
+function checkServable({ document }: CompiledCommand, handle: Handler, checksTargets: boolean): void {
   const { name, traits = [], modes = [] } = document;
   const governed = traits.find(({ urn }) => isGoverned(urn));
-  if (governed !== undefined) {
-    throw unservable(`${name} has the governed trait ${governed.urn}, which is not supported`);
+  if (governed !== undefined && !enforcingHandlers.has(handle)) {
+    throw unservable(`${name} has the governed trait ${governed.urn}, which only hostEndpoint enforces`);
   }
   if (!checksTargets && modes.some((mode) => mode !== AuthzMode.Self)) {
     throw unservable(`${name} has a target, so it requires checkTarget`);

@@ -37,6 +37,8 @@ export type ActionContext = Omit<CallContext, "signal"> & {
   readonly goalId: string;
   /** The submission's stream sequence. It is the same in every attempt. */
   readonly seq: number;
+  /** The `auth` option of the submission, such as a proof of payment. */
+  readonly auth?: string | undefined;
   /** Epoch milliseconds. */
   readonly acceptedAt: number;
   /** Starts at 1. A higher number means that an earlier attempt may have done some of the work. */

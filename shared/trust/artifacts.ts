@@ -21,6 +21,9 @@ export type ArtifactCheck = {
   readonly at?: number;
 };
 
+/** A private key, such as one from `keyFromSeed`. */
+export type ArtifactKey = Pick<SigningKey, "publicKey" | "sign">;
+
 /** The default id of a key's anchor. */
 export const keyIdOf = (publicKey: string): string => digestHex(digestOf(publicKey)).slice(0, 20);
 

@@ -87,7 +87,7 @@ export async function goals(mediator: Mediator, caller: Caller, args: GoalsArgs)
     if (ref === undefined) return [];
     const { data: _, error, ...status } = await readGoalStatus(mediator, ref, parseEntry(DecisionFact, entry));
     const summary = error && { code: error.code, message: error.message.slice(0, MAX_LISTED_MESSAGE_LENGTH) };
-    return [{ ...status, error: summary }];
+    return [{ ...status, error: summary, receipt: undefined }];
   });
   return { goals: listed.flat(), cursor: page.nextSeq };
 }

@@ -18,7 +18,8 @@ import type { Incarnation } from "../../../shared/protocol/endpoint/reply-subjec
 import { type Work, workKey } from "../../../shared/protocol/journal/executor.ts";
 import type { AcceptanceFact } from "../../../shared/protocol/journal/facts.ts";
 import { type SubmissionRef, noticeSubject } from "../../../shared/protocol/journal/subjects.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { AclRow, HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
@@ -85,6 +86,17 @@ export async function authorize(
       commands.some((lent) => lent.journal && lent.capability === capability),
     ));
   return isLent ? grant.revision : undefined;
+}
+
+/**
+ * Whether the sender of a submission to a built-in endpoint was retired while it was queued. `authorize` cannot tell,
+ * because such a command may need no capability, and its sender no ACL row.
+ */
+export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: SubmissionRef): Promise<boolean> {
+  if (isOpen || !isCoreEndpoint(ref.endpoint)) return false;
+  const head = HeadRow.safeParse((await readRecord(recordKey("lifecycle", ref)))?.value).data;
+  if (head?.lifecycleUid === ref.uid) return head.state !== "active";
+  return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {

@@ -24,7 +24,7 @@ import {
   rejectionFact,
 } from "../../../shared/protocol/journal/facts.ts";
 import { bindSubject, decisionSubject, factSubject } from "../../../shared/protocol/journal/subjects.ts";
-import { type Journal, authorize, notify, rememberAcceptance } from "./context.ts";
+import { type Journal, authorize, isRetiredSender, notify, rememberAcceptance } from "./context.ts";
 import { type Invalid, type Malformed, type Submission, type Valid, validate } from "./validate.ts";
 import { presentsHandle } from "../../../shared/protocol/signed/handles.ts";
 import { handleRefusal } from "./presented-handle.ts";
@@ -68,6 +68,7 @@ async function record(
 /** Returns the acceptance to store, or the reason to reject. */
 async function admit(journal: Journal, valid: Valid, { data }: Submission): Promise<AcceptanceFact | CotalError> {
   const { ref, target, request } = valid;
+  if (await isRetiredSender(journal, ref)) return notExecuted(ErrorCode.PermissionDenied, "the caller was retired");
   const capability = requiredCapability(valid);
   const revision = await authorize(journal, ref, capability);
   if (revision === undefined) {

@@ -61,7 +61,7 @@ export async function handleWork(journal: Journal, executor: Executor, request: 
     if (request.op === "start") return (await isCurrent(journal, executor)) ? start(journal, executor, goal) : DROP;
     const [current, status] = await Promise.all([isCurrent(journal, executor), readStatusRow(journal, goal)]);
     if (!current || !isExecutor(status.row, executor)) return DROP;
-    if (request.op === "finish") return done(await finishGoal(journal, goal, status, request.outcome));
+    if (request.op === "finish") return done(await finishGoal(journal, goal, status, request.outcome, request.receipt));
     return check(journal, goal, status, request);
   });
 }
@@ -143,7 +143,7 @@ export async function signalExecutor(
 async function handleEffect(journal: Journal, work: Accepted, request: WorkRequest): Promise<Instruction> {
   if (request.op === "check") return { next: "run" };
   if (request.op === "finish") {
-    await finishEffect(journal, work, { outcome: "ran", error: request.outcome.error });
+    await finishEffect(journal, work, { outcome: "ran", error: request.outcome.error, receipt: request.receipt });
     return done({});
   }
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);

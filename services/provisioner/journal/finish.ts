@@ -23,6 +23,7 @@ import {
   type GoalRef,
   type SubmissionRef,
   effectSubject,
+  factSubject,
   resultSubject,
 } from "../../../shared/protocol/journal/subjects.ts";
 import { type Journal, authorize, notify } from "./context.ts";
@@ -36,14 +37,15 @@ export async function finishGoal(
   goal: AcceptedGoal,
   status: StoredStatus,
   outcome: GoalOutcome,
+  receipt?: string,
 ): Promise<ResultFact> {
-  const proposed = resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now());
+  const proposed = { ...resultFact(goal.goalId, goal.fact.fingerprint, outcome, Date.now()), receipt };
   const result = await createFact(journal, resultSubject(journal.space, goal), ResultFact, proposed);
   if (result === proposed) journal.hooks.onFinished(result.state);
   return completeGoal(journal, goal, status, result);
 }
 
-/** Everything that follows the result: the notice, the terminal status and the end of the obligation. */
+/** Everything that follows the result: the notice, the receipt, the terminal status and the end of the obligation. */
 export async function completeGoal(
   journal: Journal,
   goal: AcceptedGoal,
@@ -51,6 +53,7 @@ export async function completeGoal(
   result: ResultFact,
 ): Promise<ResultFact> {
   notify(journal, goal, { ...goalStatusOf(goal.endpoint, goal.fact, result), attempt: status.row.attempt });
+  if (result.receipt !== undefined) await publishReceipt(journal, goal, result.receipt);
   for (let current = status; !isTerminal(current.row.state);) {
     current = await writeStatusRow(journal, goal, current, { state: result.state }).catch((error: unknown) => {
       if (isConflict(error)) return readStatusRow(journal, goal);
@@ -65,13 +68,22 @@ export async function completeGoal(
 export async function finishEffect(
   journal: Journal,
   work: Accepted,
-  end: Pick<EffectFact, "outcome" | "cancelled" | "error">,
+  end: Pick<EffectFact, "outcome" | "cancelled" | "error" | "receipt">,
 ): Promise<void> {
   const { id, fingerprint, caller, sourceSeq } = work.fact;
   const proposed: EffectFact = { v: 1, id, fingerprint, caller, sourceSeq, ts: Date.now(), ...end };
   const effect = await createFact(journal, effectSubject(journal.space, work), EffectFact, proposed);
   notify(journal, work, goalStatusOf(work.endpoint, work.fact, effect));
+  if (effect.receipt !== undefined) await publishReceipt(journal, work, effect.receipt);
   if (journal.ledger !== undefined) await closeObligation(journal.ledger, work, work.fact);
+}
+
+/** Copies a receipt to its own subject (§13.10). It is first stored inside the result, so that the two always agree. */
+async function publishReceipt({ space, names, writer }: Journal, work: Accepted, receipt: string): Promise<void> {
+  const subject = factSubject(space, work.endpoint, { ...work, family: "receipt", sourceSeq: work.fact.sourceSeq });
+  await writer.create(names.epf, subject, Buffer.from(receipt)).catch((error: unknown) => {
+    if (!isConflict(error)) throw error;
+  });
 }
 
 export const readinessLeftMs = ({ ts, readinessDeadlineMs }: AcceptanceFact): number | undefined =>

@@ -7,7 +7,7 @@
  *
  * Invariants
  * 1. A later revision of a cluster (a group of commands) may only extend an earlier one, whichever an instance serves.
- * 2. The governed traits, `ai.cotal.guarded` and `ai.cotal.priced`, cannot be removed from a command.
+ * 2. The governed traits, `ai.cotal.guarded` and `ai.cotal.priced`, are removed only after a signed release.
  * 3. The head is updated by compare-and-set, and all checks are repeated after a conflict.
  */
 import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
@@ -32,8 +32,9 @@ import {
 import type { SpaceContext } from "../context.ts";
 import { changeJson, readJson, unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
 import type { SubmittedContract, SubmittedCluster } from "./submitted-contract.ts";
+import { requiredBindings } from "./traits.ts";
 
-type Store = Pick<SpaceContext, "store" | "names" | "writer">;
+type Store = Pick<SpaceContext, "store" | "names" | "writer" | "space">;
 
 /** The part of a registration that does not depend on the instance. */
 export type RegistrationPlan = {
@@ -70,7 +71,7 @@ const headLocation = ({ names }: Pick<Store, "names">, { spec }: RegistrationPla
   key: recordKey("govern", { endpoint: spec.endpoint }),
 });
 
-/** Reads the head and checks each submitted cluster against its registered revision. */
+/** Reads the head, without its released traits, and checks each submitted cluster against its registered revision. */
 async function readCompatibleHead(store: Store, plan: RegistrationPlan) {
   const { bucket, key } = headLocation(store, plan);
   const found = await readJson(store.store, bucket, key);
@@ -79,7 +80,7 @@ async function readCompatibleHead(store: Store, plan: RegistrationPlan) {
     const latest = head?.clusters.find(({ urn }) => urn === cluster.document.urn);
     if (latest !== undefined) await assertCompatible(latest, cluster, plan.published);
   }
-  return { found, head };
+  return { found, head: head && { ...head, bindings: await requiredBindings(store, head) } };
 }
 
 function nextHead(head: GovernRow | undefined, { opId, instanceId, spec, submitted }: InstanceRegistration): GovernRow {

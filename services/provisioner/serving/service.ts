@@ -12,7 +12,6 @@
  *    revoke it without the operator key.
  */
 import { createHash } from "node:crypto";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
 import {
   CotalError,
   ErrorCode,
@@ -23,10 +22,9 @@ import {
   RETRY_AFTER,
 } from "../../../shared/protocol/base/errors.ts";
 import { generateLifecycleUid, encodeToken } from "../../../shared/protocol/base/principals.ts";
-import type { FetchArtifact } from "../../../shared/protocol/contract/closure.ts";
 import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+import { governedBindings } from "../../../shared/protocol/contract/traits.ts";
 import type {
   RegisterAnswer,
   ServeCredential,
@@ -37,13 +35,14 @@ import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.t
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
 import { mintInstanceJwt } from "../../../shared/trust/instance-jwt.ts";
-import { publishArtifacts } from "../artifacts.ts";
+import { artifactFetcher, publishArtifacts } from "../artifacts.ts";
 import type { Serving, SpaceContext } from "../context.ts";
 import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
 import { readSpec, specOf, writeSpec, writeStatus } from "../service-records.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract } from "./submitted-contract.ts";
+import { assertKeepsTraits } from "./traits.ts";
 
 export async function registerService(
   context: SpaceContext,
@@ -132,6 +131,7 @@ export async function renewService(
   if (serving === undefined) return answer;
   const published = artifactFetcher(context);
   const clusters = await Promise.all(found.spec.clusterDigests.map((digest) => fetchCluster(digest, published)));
+  await assertKeepsTraits(context, endpoint, governedBindings(clusters));
   const commands = clusters.flatMap((cluster) => cluster.commands.map(({ name }) => name));
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
@@ -172,8 +172,3 @@ async function beginInOpenSpace(context: SpaceContext, endpoint: string, request
   });
   return { instanceId, epoch: status?.epoch ?? 1, opId: `open-${instanceId}` };
 }
-
-const artifactFetcher = (context: SpaceContext): FetchArtifact => {
-  const { store, names, space } = context;
-  return async (digest) => (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
-};

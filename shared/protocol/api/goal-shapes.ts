@@ -28,6 +28,8 @@ export const GoalStatus = z.object({
   finishedAt: count.optional(),
   data: z.unknown().optional(),
   error: GoalError.optional(),
+  /** Signed JSON, if the endpoint gives receipts. See `verifyReceipt`. */
+  receipt: z.string().optional(),
 });
 export type GoalStatus = z.infer<typeof GoalStatus>;
 

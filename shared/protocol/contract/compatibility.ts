@@ -8,6 +8,7 @@ import { canonicalJson } from "../base/canonical.ts";
 import { type SchemaClosure } from "./closure.ts";
 import { type ClusterDocument, type CommandDocument, type NamedSchema } from "./documents.ts";
 import { contractInvalid } from "./limits.ts";
+import { isGoverned } from "./traits.ts";
 import { type Side, schemaChanges } from "./schema-growth.ts";
 
 /** One revision of a cluster. `schema` looks up a closure by digest and throws if it is missing. */
@@ -79,7 +80,9 @@ function commandChanges(
       (field) => `its ${field} has changed`,
     ),
     ...(old.modes ?? []).filter((mode) => !updated.modes?.includes(mode)).map((mode) => `the mode ${mode} was removed`),
+    // The governance head decides whether a governed trait may change.
     ...(old.traits ?? [])
+      .filter(({ urn }) => !isGoverned(urn))
       .filter((trait) => !updated.traits?.some((candidate) => sameJson(candidate, trait)))
       .map(({ urn }) => `the trait ${urn} was removed or changed`),
     ...(["maxBytes", "maxDepth", "maxItems"] as const)

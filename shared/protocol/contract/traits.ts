@@ -2,8 +2,7 @@
  * A trait is a named JSON value that a contract attaches to a command.
  *
  * The traits in `GovernedTrait` need approval: a trusted party signs a `GovernedAttachment` for that command and
- * contract, and the command must not run without a valid, current one. Trusted keys cannot be configured yet, so such
- * commands cannot be served.
+ * contract, and the command must not run without a valid, current one.
  */
 import { z } from "zod";
 import { canonicalDigest, canonicalJson } from "../base/canonical.ts";
@@ -52,6 +51,16 @@ export const GovernedBinding = z.strictObject({
 export type GovernedBinding = z.infer<typeof GovernedBinding>;
 
 type CommandTraits = { readonly name: string; readonly traits?: readonly TraitAttachment[] | undefined };
+
+/** Returns what must be signed before a command may run. */
+export function declaredTraits(
+  endpoint: string,
+  { document, contractDigest }: { readonly document: CommandTraits; readonly contractDigest: string },
+): Omit<GovernedAttachment, "space" | "keyId" | "sig">[] {
+  return (document.traits ?? [])
+    .filter(({ urn }) => isGoverned(urn))
+    .map(({ urn, value }) => ({ endpoint, command: document.name, contractDigest, traitUrn: urn, value }));
+}
 
 /** Returns the governed bindings of an endpoint's clusters, sorted. */
 export function governedBindings(

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { ID_TOKEN } from "../base/grammar.ts";
 import { count } from "../contract/documents.ts";
-import { GoalError, GoalOutcome } from "./goal.ts";
+import { GoalError, GoalOutcome, ReceiptText } from "./goal.ts";
 
 /** How long an executor may stay silent before its goals are offered to others. */
 export const GOAL_LEASE_MS = 6000;
@@ -42,7 +42,7 @@ export const ExecutorRequest = z.discriminatedUnion("op", [
     checkpoint: z.string().regex(ID_TOKEN).optional(),
     prompt: z.string().max(MAX_PROMPT_LENGTH).optional(),
   }),
-  z.object({ op: z.literal("finish"), work: Work, outcome: GoalOutcome }),
+  z.object({ op: z.literal("finish"), work: Work, outcome: GoalOutcome, receipt: ReceiptText.optional() }),
 ]);
 export type ExecutorRequest = z.infer<typeof ExecutorRequest>;
 

@@ -10,7 +10,7 @@ import { dotForm } from "../base/principals.ts";
 import { count } from "../contract/documents.ts";
 import { BodyTarget, EndpointRequest } from "../endpoint/envelope.ts";
 import { AuthzMode } from "../endpoint/modes.ts";
-import { CancelMode, GOAL_STATES, GoalError, GoalOutcome } from "./goal.ts";
+import { CancelMode, GOAL_STATES, GoalError, GoalOutcome, ReceiptText } from "./goal.ts";
 import type { SubmissionRef, Submitter } from "./subjects.ts";
 
 const FactCaller = z.object({ id: z.string(), lifecycleUid: z.string() });
@@ -71,6 +71,7 @@ export const ResultFact = GoalOutcome.extend({
   goalId: z.string(),
   fingerprint: z.string(),
   outcomeDigest: z.string(),
+  receipt: ReceiptText.optional(),
 });
 export type ResultFact = z.infer<typeof ResultFact>;
 
@@ -81,6 +82,7 @@ export const EffectFact = z.object({
   outcome: z.enum(["ran", "cancelled"]),
   cancelled: z.object({ opId: z.string(), target: z.string() }).optional(),
   error: GoalError.optional(),
+  receipt: ReceiptText.optional(),
 });
 export type EffectFact = z.infer<typeof EffectFact>;
 
@@ -133,8 +135,8 @@ export function goalStatusOf(endpoint: string, decision: DecisionFact, end?: Res
   const { goalId, op } = decision.request;
   const status = { endpoint, id, fingerprint, decidedAt, goalId, command: op.command, state: "accepted" } as const;
   if (end === undefined) return status;
-  const { error, ts: finishedAt } = end;
-  if ("state" in end) return { ...status, state: end.state, data: end.data, error, finishedAt };
+  const { error, receipt, ts: finishedAt } = end;
+  if ("state" in end) return { ...status, state: end.state, data: end.data, error, finishedAt, receipt };
   const ran = error === undefined ? "succeeded" : "failed";
-  return { ...status, state: end.outcome === "ran" ? ran : "cancelled", error, finishedAt };
+  return { ...status, state: end.outcome === "ran" ? ran : "cancelled", error, finishedAt, receipt };
 }

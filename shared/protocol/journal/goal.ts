@@ -40,6 +40,9 @@ export const GoalError = z.object({
 });
 export type GoalError = z.infer<typeof GoalError>;
 
+/** A signed receipt as JSON text. The provisioner stores it unread. */
+export const ReceiptText = z.string().max(2048);
+
 export const GoalOutcome = z.object({
   state: z.enum(TERMINAL_STATES),
   data: z.unknown().optional(),

@@ -72,6 +72,8 @@ export const RECORD_KINDS = Object.freeze({
   answer: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A trust anchor (`spec`) and its revocation (`status`). The auth service also adds the keys that it certifies. */
   signer: { tokens: ["keyId"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
+  /** The signatures of one governed trait of a command. */
+  trait: { tokens: ["endpoint", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A capability handle with its ancestors (`spec`), and its revocation (`status`). */
   handle: { tokens: ["keyId", "id"], ...permanent, spec: "ledger", status: "ledger", reader: "daemon" },
   /** The handles that one lifecycle has issued or redeemed, or the space's open sessions. */

@@ -5,7 +5,8 @@
  * Invariants
  * 1. An instance's `registrationRevision` is the KV revision of its `spec` row, not a field in it.
  * 2. `spec` and `status` preserve unknown fields. Callers' permissions derive from the head, so its schema is strict.
- * 3. A registration can add governed traits (signed command metadata; see `traits.ts`) but never remove one.
+ * 3. A registration can add governed traits (signed command metadata; see `traits.ts`) but removes one only after a
+ *    signed release.
  */
 import { z } from "zod";
 import { COMMAND_TOKEN, DIGEST, ID_TOKEN, LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../base/grammar.ts";
@@ -118,7 +119,7 @@ export function nextGovernanceHead(before: GovernRow | undefined, change: Govern
   if (dropped !== undefined) {
     throw registrationError(
       `the registration drops the governed trait ${dropped.traitUrn} of ${JSON.stringify(dropped.command)}`,
-      "register with it, or have its removal authorised first",
+      "register with it, or ask the operator to run cotal trait release",
     );
   }
   return {

@@ -6,6 +6,8 @@ const { ContractInvalid, PermissionDenied, Expired, FailedPrecondition, Conflict
 
 const REASONS = {
   malformed: [ContractInvalid, "pass it exactly as it was issued"],
+  unsigned: [FailedPrecondition, "ask the operator to sign it with cotal trait sign"],
+  mismatch: [PermissionDenied, "check that it belongs to this request"],
   forged: [PermissionDenied, "get the original from its issuer"],
   "foreign-space": [PermissionDenied, "use it in the space that it was issued for"],
   "unknown-key": [PermissionDenied, "ask the operator to register the key with cotal anchor add"],

@@ -32,6 +32,7 @@ export type AttemptDeps = Executor & {
   readonly checkpoints: CheckpointClient;
   readonly checkTarget?: ((target: BodyTarget, caller: Caller) => Promise<void>) | undefined;
   readonly guard?: Guard | undefined;
+  readonly signReceipt?: ((fact: AcceptanceFact, outcome: GoalOutcome) => string) | undefined;
   readonly isStopping: () => boolean;
   /** Called when the provisioner refuses to let this process start work. */
   readonly onRefused: () => void;
@@ -107,7 +108,8 @@ export class Attempt {
     // During shutdown, an error is probably caused by the shutdown. Do not commit it, so that the goal is run again.
     if ((outcome.state !== "succeeded" && this.#deps.isStopping()) || !this.#enter("committing")) return;
     if (this.#events.size > 0) await Promise.all(this.#events);
-    this.#follow(await this.#deps.link.ask({ op: "finish", work: this.delivery.work, outcome }));
+    const receipt = this.#deps.signReceipt?.(this.delivery.fact, outcome);
+    this.#follow(await this.#deps.link.ask({ op: "finish", work: this.delivery.work, outcome, receipt }));
   }
 
   #enter(phase: "running" | "committing"): boolean {
@@ -161,6 +163,7 @@ export class Attempt {
       requestId: fact.id,
       goalId: fact.request.goalId ?? fact.id,
       seq: fact.sourceSeq,
+      auth: fact.request.auth,
       acceptedAt: fact.ts,
       attempt,
       target: fact.target,

@@ -30,7 +30,11 @@ export async function awaitCheckpoint<T>(
   let deadline = Date.now() + timeoutMs;
   let question = prompt;
   for (;;) {
-    const checkpoint = await settled(client, goal, question, { token, deadline, ...termsOf(goal, question, options) });
+    const checkpoint = await waitAtCheckpoint(client, goal, question, {
+      token,
+      deadline,
+      ...termsOf(goal, question, options),
+    });
     const value = answerOf(checkpoint, name);
     if (schema === undefined) return value as T;
     const { data, error } = await parseIncoming(schema, value);
@@ -45,7 +49,8 @@ export async function awaitCheckpoint<T>(
   }
 }
 
-async function settled(
+/** Creates the checkpoint if it is new, and returns it once it is settled. */
+export async function waitAtCheckpoint(
   client: CheckpointClient,
   goal: ActionContext,
   prompt: string,

@@ -11,6 +11,7 @@ import { readDecision } from "../../../shared/broker/journal/facts.ts";
 import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { deleteConsumer, streamState } from "../../../shared/broker/streams/ensure.ts";
+import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
 import { CheckAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
 import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
 import { digestOf } from "../../../shared/protocol/base/canonical.ts";
@@ -240,4 +241,22 @@ test("W134.14 PH.03 facts are kept, and doctor reports a short age limit and wor
   );
   await dave.submit(endpoint, "run", { text: "" });
   await expect.poll(findings).toMatchObject([{ level: "error" }, { level: "warning" }]);
+});
+
+test("a queued submission to a built-in endpoint is rejected once its sender is retired", async () => {
+  const { journal, close } = await openJournal(space);
+  onTestFinished(close);
+  const leaver = await space.mint({ actor: "leaver" });
+  const { principal, uid } = leaver.view;
+  const { inputDigest, outputDigest } = builtinContract("manager").commands.get("spawn")?.document ?? {};
+  const body = { op: { endpoint: "manager", command: "spawn", inputDigest, outputDigest }, args: { persona: "a" } };
+  const submit = async (id: string) =>
+    decide(journal, "manager", await append(rawSubmission(refOf(leaver, "manager", id), body, "spawn")));
+  const rejected = { error: { code: "permission-denied", detail: "the caller was retired" } };
+  expect(await submit("active")).toMatchObject({ decision: "accepted" });
+  const { opId } = (await space.call("deprovision", principal)) as { opId: string };
+  expect(await submit("retiring")).toMatchObject(rejected);
+  await space.call("deprovision-complete", { ...principal, uid, opId });
+  await space.mint({ actor: "leaver" });
+  expect(await submit("replaced")).toMatchObject(rejected);
 });

@@ -32,6 +32,7 @@ import {
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { ANCHOR_CLUSTER } from "../../../shared/protocol/signed/anchor-contract.ts";
+import { TRAIT_CLUSTER } from "../../../shared/protocol/signed/trait-contract.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
 
 let broker: TestBroker;
@@ -138,7 +139,7 @@ describe("requests", () => {
     await call("auth", "actor-list", {});
     expect(auth.received[0]?.request.op).toMatchObject(builtinDigests("auth", "actor-list") ?? { none: true });
     await auth.stop();
-    addBuiltinEndpoint("provisioner", ANCHOR_CLUSTER, HANDLE_CHECK_CLUSTER);
+    addBuiltinEndpoint("provisioner", ANCHOR_CLUSTER, TRAIT_CLUSTER, HANDLE_CHECK_CLUSTER);
     addBuiltinEndpoint("auth", DELEGATION_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document }] of builtinContract(endpoint).commands) {

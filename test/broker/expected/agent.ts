@@ -46,7 +46,7 @@ export function agent(who: Who): Expected[] {
         ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
         ...calls(who, "space", "anchors"),
         ...callsOf("delivery", who, ...MEMBER_READS),
-        ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check"),
+        ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check", "trait-check"),
         ...callsOf("delivery", who, "anycast-status", "anycast-cancel", "anycast-takes"),
         ...callsOf(
           "delivery",

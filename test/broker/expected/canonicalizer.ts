@@ -25,7 +25,7 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
     ),
     ...pub(`$JS.API.CONSUMER.LIST.EPJ_${s}`, `$JS.API.CONSUMER.MSG.NEXT.EPJ_${s}.*`, `$JS.ACK.EPJ_${s}.>`),
     ...pub(...read.map((stream) => `$JS.API.STREAM.MSG.GET.${stream}_${s}`)),
-    ...pub(...["dec", "quar", "goal", "eff"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
+    ...pub(...["dec", "quar", "goal", "eff", "receipt"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
     ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*"),
   ];
   return [

@@ -25,6 +25,7 @@ export function stateWriter({ space: s, connId, uid, elsewhere }: Who): Expected
           "answer.*.*.*",
           "signer.*.spec",
           "signer.*.status",
+          "trait.*.*",
           "*.record.*.*.spec",
           "*.record.*.*.status",
         ),

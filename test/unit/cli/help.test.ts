@@ -17,6 +17,8 @@ const GROUPS: Readonly<Record<string, string>> = {
   handle: "attenuate call issue list redeem revoke show",
   keys: "finish rotate",
   anchor: "add list revoke",
+  receipt: "show verify",
+  trait: "list release sign",
   limits: "set show",
   mcp: "config",
   run: "answer cancel check fork list migrate prune resume schedule show simulate start",

@@ -360,6 +360,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "anchors",
           "anchor-add",
           "anchor-revoke",
+          "traits",
+          "trait-add",
+          "trait-check",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),
         ...["publish", "retire", "policy", "expire", "services"].map(
@@ -501,7 +504,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.all.com_example_echo.say.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.self.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.owner.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.<me>.*",
-        ...["register", "caller-view", "checkpoint", "record", "anchors", "handle-check"].map(call),
+        ...["register", "caller-view", "checkpoint", "record", "anchors", "handle-check", "trait-check"].map(call),
         ...["issue", "redeem", "revoke", "list"].map((verb) => `pub cotal.main.ep.one.auth.handle-${verb}.<me>.*`),
         ...[
           "durable-join",

@@ -38,7 +38,7 @@ describe("the command table", () => {
   });
 
   test.each(["ai.cotal.guarded", "ai.cotal.priced"])(
-    "PA.11 rejects a command with %s, whose signature cannot be verified",
+    "PA.11 rejects a command with %s if its handler does not enforce it",
     (urn) => {
       expectUnservable({ traits: [{ urn, value: 1 }] }, urn);
       expectUnservable(

@@ -1,0 +1,45 @@
+/** What the checks before a guarded or priced command have in common. */
+import type { Checkpoints } from "../../client/checkpoints/checkpoints.ts";
+import { retryTransient } from "../../client/rpc/transient.ts";
+import type { Session } from "../../client/session/types.ts";
+import { anchorsOf } from "../../client/signing/anchors.ts";
+import type { Anchor } from "../../protocol/signed/anchors.ts";
+import type { Payment } from "../../protocol/signed/receipts.ts";
+import type { ActionContext, CallContext } from "../../serve/handlers.ts";
+import type { ArtifactKey } from "../../trust/artifacts.ts";
+
+/** The options of `hostEndpoint` for receipts and payments. */
+export type ReceiptOptions = {
+  /** Signs a receipt for every action. Its anchor needs the role `receipts`. Required for priced commands. */
+  readonly receiptKey?: ArtifactKey;
+  /**
+   * Runs just before a priced action, and again after a crash. Return `true` if it is paid for; `goal.auth` has the
+   * caller's proof. By default that proof must come from `signPayment`.
+   */
+  readonly verifyPayment?: (payment: Payment, goal: ActionContext) => Promise<boolean>;
+};
+
+export type GovernedHost = ReceiptOptions & {
+  readonly endpoint: string;
+  readonly session: Session;
+  readonly checkpoints: Checkpoints;
+  readonly stopping: AbortSignal;
+};
+
+export const isGoal = (call: CallContext): call is ActionContext => "seq" in call;
+
+/** Waits out an outage of the provisioner, for as long as the request lasts. */
+export const currentAnchor = (
+  { session }: GovernedHost,
+  keyId: string,
+  call: CallContext,
+): Promise<Anchor | undefined> => retryTransient(() => anchorsOf(session).get(keyId), call.signal);
+
+export function requestOf(
+  { session, endpoint }: GovernedHost,
+  command: string,
+  call: CallContext,
+): Omit<Payment, "price"> {
+  const caller = { id: call.from, lifecycleUid: call.caller.uid };
+  return { space: session.me.space, endpoint, command, caller, requestId: call.requestId };
+}

@@ -1,0 +1,88 @@
+/**
+ * Wraps the handlers of guarded and priced commands in their checks (§13.6, §13.7, §13.10).
+ *
+ * The order is the traits' signatures, the guard, the signatures again (a hold can last days), then the payment, so
+ * that a denied request is not charged.
+ */
+import { setMaxListeners } from "node:events";
+import { retryTransient } from "../../client/rpc/transient.ts";
+import { traitsOf } from "../../client/signing/traits.ts";
+import { ErrorCode, Outcome, notExecuted, toCotalError, withOutcome } from "../../protocol/base/errors.ts";
+import type { CompiledCommand, Contract } from "../../protocol/contract/contract.ts";
+import { contractInvalid } from "../../protocol/contract/limits.ts";
+import { GovernedTrait, declaredTraits } from "../../protocol/contract/traits.ts";
+import { GuardTerms } from "../../protocol/signed/guards.ts";
+import { enforcingHandlers } from "../../serve/command-table.ts";
+import type { CallContext, Handler, HandlerTable } from "../../serve/handlers.ts";
+import { type GovernedHost, type ReceiptOptions, isGoal, requestOf } from "./context.ts";
+import { passGuard } from "./guard.ts";
+import { checkPayment } from "./receipts.ts";
+
+const valueOf = ({ document }: CompiledCommand, trait: string) =>
+  document.traits?.find(({ urn }) => urn === trait)?.value;
+
+/** Call this before registering, because a registered trait can only be corrected with a signed release. */
+export function assertEnforceable({ commands }: Contract, { receiptKey }: ReceiptOptions): void {
+  for (const [name, command] of commands) {
+    const issue = GuardTerms.optional().safeParse(valueOf(command, GovernedTrait.Guarded)).error?.issues[0];
+    if (issue !== undefined) {
+      throw contractInvalid(`the guard of ${name} is invalid: ${issue.message}`, "declare it with guardedBy");
+    }
+    if (valueOf(command, GovernedTrait.Priced) === undefined) continue;
+    if (command.document.class !== "journal") {
+      throw contractInvalid(`${name} has a price, but its requests are not stored`, "declare it with defineAction");
+    }
+    if (receiptKey === undefined) {
+      throw notExecuted(
+        ErrorCode.FailedPrecondition,
+        `${name} has a price, so it must give receipts`,
+        "set receiptKey",
+      );
+    }
+  }
+}
+
+export function enforceTraits(host: GovernedHost, { commands }: Contract, handlers: HandlerTable): HandlerTable {
+  // Each held call listens for the shutdown.
+  setMaxListeners(0, host.stopping);
+  return Object.fromEntries(
+    Object.entries(handlers).map(([name, handle]) => {
+      const command = commands.get(name);
+      return [name, command === undefined ? handle : withChecks(host, command, handle)];
+    }),
+  );
+}
+
+function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handler): Handler {
+  const traits = declaredTraits(host.endpoint, command);
+  if (traits.length === 0) return handle;
+  const guard = GuardTerms.optional().parse(valueOf(command, GovernedTrait.Guarded));
+  const price = valueOf(command, GovernedTrait.Priced);
+  const { check } = traitsOf(host.session);
+  const checkSignatures = async ({ signal }: CallContext): Promise<void> => {
+    await retryTransient(() => Promise.all(traits.map(check)), signal);
+    assertWanted(signal);
+  };
+  const admit = async (args: unknown, call: CallContext): Promise<unknown> => {
+    await checkSignatures(call);
+    const allowed = guard === undefined ? args : await passGuard(host, guard, command.declaration, args, call);
+    if (guard !== undefined) await checkSignatures(call);
+    if (price === undefined) return allowed;
+    if (!isGoal(call)) throw notExecuted(ErrorCode.Internal, "a priced command was not submitted");
+    await checkPayment(host, { ...requestOf(host, command.document.name, call), price }, call);
+    assertWanted(call.signal);
+    return allowed;
+  };
+  const enforcing: Handler = async (args, call) => {
+    const allowed = await admit(args, call).catch((thrown: unknown) => {
+      throw withOutcome(toCotalError(thrown), Outcome.NotExecuted);
+    });
+    return handle(allowed as never, call);
+  };
+  enforcingHandlers.add(enforcing);
+  return enforcing;
+}
+
+function assertWanted({ aborted }: AbortSignal): void {
+  if (aborted) throw notExecuted(ErrorCode.DeadlineExceeded, "the request ended before the command could start");
+}
