@@ -16,6 +16,9 @@ import {
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
+/** The deadline of a scatter that cannot complete. Its replies must arrive in time even on a busy machine. */
+const EXPIRING_MS = 1500;
+
 let broker: TestBroker;
 let requester: Connection;
 let server: Connection;
@@ -80,7 +83,7 @@ test("W135.07: completes early when every instance replies", async () => {
 
 test("W135.07: a silent instance is missing and the result is partial", async () => {
   const [, silent] = await startAll(undefined, () => NOTHING, undefined);
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(result.complete).toBe(false);
   expect(ids(result.missing)).toEqual([silent?.instanceId]);
   expect(result.answers).toHaveLength(2);
@@ -110,7 +113,7 @@ test("W135.07: reports a duplicate reply and counts only the first", async () =>
       return NOTHING;
     },
   );
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(result.answers).toMatchObject([{ instanceId: twice?.instanceId, data: { seen: "first" } }]);
   expect(result.duplicate).toMatchObject([{ instanceId: twice?.instanceId, data: { seen: "second" } }]);
 });
@@ -120,7 +123,7 @@ test("W135.07: an answer of an expected instance at another epoch is churn, does
     answer({ ok: true, data: { seen: "x" } }, { epoch: 4 });
     return NOTHING;
   });
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(ids(result.churn)).toEqual([restarted?.instanceId]);
   expect(result).toMatchObject({ complete: false, missing: [] });
   expect(result.answers).toHaveLength(1);
@@ -133,7 +136,7 @@ test("W135.07: an instance that re-registers is churn, even without replying", a
     );
     return NOTHING;
   });
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(ids(result.churn)).toEqual([restarted?.instanceId]);
   expect(result.missing).toEqual([]);
 });
@@ -166,7 +169,7 @@ test("W135.07: an answer from outside the frozen set is unexpected and never cou
   const silent = await start(() => NOTHING);
   instances.push(silent);
   told.endpoints = [...told.endpoints, silent.entry()];
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(ids(result.unexpected)).toEqual([stranger?.instanceId]);
   expect(ids(result.answers)).toEqual([known?.instanceId]);
   expect(ids(result.missing)).toEqual([silent.instanceId]);
@@ -243,7 +246,7 @@ test("a malformed reply from an unknown instance is reported as unexpected", asy
     answer("{", { instanceId: generateLifecycleUid(randomBytes) });
     return NOTHING;
   });
-  const result = await ask(300);
+  const result = await ask(EXPIRING_MS);
   expect(ids(result.missing)).toEqual([one?.instanceId]);
   expect(result.unexpected).toMatchObject([{ ok: false, error: { code: "internal", outcome: "unknown" } }]);
 });
