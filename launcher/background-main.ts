@@ -46,4 +46,4 @@ async function main(options: BackgroundOptions): Promise<void> {
   }
 }
 
-await main(JSON.parse(process.argv[2] ?? "{}") as BackgroundOptions);
+void main(JSON.parse(process.argv[2] ?? "{}") as BackgroundOptions);

@@ -16,5 +16,8 @@ export type DaemonMemory = {
 
 export function daemonMemory(name: DaemonName): DaemonMemory {
   const threshold = name === "workflow" ? "131072" : "16384";
-  return { flags: [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`], env: { MALLOC_MMAP_THRESHOLD_: threshold } };
+  const flags = [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`];
+  // The host also sets this flag itself, but a flag that changes after the start invalidates V8's code cache.
+  if (name === "workflow") flags.push("--heap-growing-percent=50");
+  return { flags, env: { MALLOC_MMAP_THRESHOLD_: threshold } };
 }

@@ -5,7 +5,7 @@
  * source (launcher/program-path.ts).
  */
 import { globSync } from "node:fs";
-import { basename, isAbsolute, join } from "node:path";
+import { dirname, isAbsolute, join, relative } from "node:path";
 import { type RolldownOutput, build } from "rolldown";
 import { COMMAND_GROUPS } from "../../cli/command-table.ts";
 import { lazyImports } from "./lazy-imports.ts";
@@ -17,45 +17,62 @@ const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node20" } } 
 /** Modules that are slow to load and that most commands import without using. */
 const RARELY_USED = ["ajv/dist/2020.js", "re2js", "node:child_process", "node:https", "node:readline"];
 
-/**
- * Bundles the CLI and its dependencies into one CommonJS script, the only format for which Node 20 offers V8's code
- * cache. Each command is still evaluated on demand. Returns the bundled files.
- */
+/** CommonJS is the only format for which Node 20 offers V8's code cache. It rules out top-level `await`. */
+const CACHEABLE = {
+  format: "cjs",
+  strict: true,
+  dynamicImportInCjs: false,
+  // Node decodes an ASCII file much faster than one with any other character.
+  minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+  comments: { legal: true, annotation: false, jsdoc: false },
+} as const;
+
+/** Bundles the CLI and its dependencies into one script that evaluates commands on demand. Returns the bundled files. */
 export async function bundleCli(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
-    input: "./cli/main.ts",
+    input: { "cli/main": "./cli/main.ts" },
     // Large, and imported only when a proxy is configured.
     external: ["undici"],
     plugins: [lazyImports(RARELY_USED)],
-    output: {
-      dir,
-      entryFileNames: "cli/bundle-[hash].cjs",
-      format: "cjs",
-      strict: true,
-      codeSplitting: false,
-      dynamicImportInCjs: false,
-      // Node decodes an ASCII file much faster than one with any other character.
-      minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
-      comments: { legal: true, annotation: false, jsdoc: false },
-    },
+    output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
-  const commands = Object.values(COMMAND_GROUPS).flatMap((entries) => entries.map(({ name }) => name));
-  const define = { BUNDLE: JSON.stringify(basename(bundle.output[0].fileName)), COMMANDS: JSON.stringify(commands) };
-  await build({
-    ...COMMON,
-    input: { "cli/main": "./cli/bundle-loader.ts" },
-    transform: { ...COMMON.transform, define },
-    output: { dir },
-  });
+  await writeLoaders(dir, bundle, "cli");
   return inputFiles(bundle);
 }
 
 /** Bundles the programs that `cotal up` starts, with their dependencies. Returns the bundled files. */
 export async function bundleServices(dir: string): Promise<string[]> {
   const files = ["launcher/background-main.ts", ...globSync("services/**/main.ts", { cwd: ROOT })];
-  const input = Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`]));
-  return inputFiles(await build({ ...COMMON, input, output: { dir, chunkFileNames: "chunks/[name]-[hash].js" } }));
+  const bundle = await build({
+    ...COMMON,
+    input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
+    plugins: [lazyImports(RARELY_USED)],
+    output: {
+      ...CACHEABLE,
+      dir,
+      entryFileNames: ({ name }) => `chunks/${name.replaceAll("/", "-")}-[hash].cjs`,
+      chunkFileNames: "chunks/[name]-[hash].cjs",
+    },
+  });
+  await writeLoaders(dir, bundle, "program");
+  return inputFiles(bundle);
+}
+
+/** For each entry point of a bundle, writes the file that Node starts. */
+async function writeLoaders(dir: string, { output }: RolldownOutput, loader: "cli" | "program"): Promise<void> {
+  const commands = Object.values(COMMAND_GROUPS).flatMap((entries) => entries.map(({ name }) => name));
+  for (const file of output) {
+    if (file.type !== "chunk" || !file.isEntry) continue;
+    const bundle = relative(dirname(file.name), file.fileName);
+    const define = { BUNDLE: JSON.stringify(bundle), COMMANDS: JSON.stringify(commands) };
+    await build({
+      ...COMMON,
+      input: { [file.name]: `./scripts/build/loaders/${loader}.ts` },
+      transform: { ...COMMON.transform, define },
+      output: { dir },
+    });
+  }
 }
 
 /**

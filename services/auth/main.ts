@@ -12,7 +12,7 @@ import { resumeTelemetry } from "./telemetry/resume.ts";
 /** Applies across all spaces. Rejected requests and internal faults each get this many lines. */
 const LOG_LINES_PER_MINUTE = 120;
 
-await runService("auth", authConfig, (context) => {
+void runService("auth", authConfig, (context) => {
   const { values } = context;
   const logLimiter = () => createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());
   const faults = logLimiter();

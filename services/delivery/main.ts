@@ -5,7 +5,7 @@ import { openSpace } from "./open-space.ts";
 import { deliveryTelemetry } from "./telemetry/telemetry.ts";
 import { openUnauthenticatedSpace } from "./unauthenticated-space.ts";
 
-await runService("delivery", deliveryConfig, (context) => {
+void runService("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds } = context.values;
   const telemetry = deliveryTelemetry(context);
   if (mode === "open") return openUnauthenticatedSpace;

@@ -4,7 +4,7 @@ import { managerConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { managerTelemetry } from "./telemetry.ts";
 
-await runService("manager", managerConfig, (context) => {
+void runService("manager", managerConfig, (context) => {
   const telemetry = managerTelemetry(context);
   return (scope) => openSpace(scope, context.values, telemetry(scope.space));
 });

@@ -6,7 +6,7 @@ import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
 import { journalTelemetry } from "./journal/telemetry.ts";
 
-await runService("provisioner", provisionerConfig, (context) => {
+void runService("provisioner", provisionerConfig, (context) => {
   const { mode, replicas, serveSeconds } = context.values;
   const telemetry = recordTelemetry(context);
   const timers = timerTelemetry(context);

@@ -8,7 +8,7 @@ import type { Realm } from "./gateway/realm.ts";
 import { openSpace } from "./open-space.ts";
 import { gatewayTelemetry, ownerTelemetry } from "./telemetry.ts";
 
-await runService("serving", servingConfig, (context) => {
+void runService("serving", servingConfig, (context) => {
   const { values } = context;
   const realms = new Map<string, Realm>();
   // A request for one of these spaces is worth retrying while the space is not open.

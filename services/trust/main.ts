@@ -395,4 +395,4 @@ async function main(): Promise<number> {
 }
 
 // Exit explicitly: nats.js leaves a socket open if a connection attempt is abandoned before the server's INFO.
-process.exit(await main());
+void main().then((code) => process.exit(code));

@@ -8,7 +8,7 @@ import { workflowTelemetry } from "./telemetry.ts";
 // An unloaded run is garbage in the old generation, which V8 otherwise lets grow to four times its live size.
 setFlagsFromString("--heap-growing-percent=50");
 
-await runService("workflow", workflowConfig, (context) => {
+void runService("workflow", workflowConfig, (context) => {
   const telemetry = workflowTelemetry(context);
   return (scope) => openSpace(scope, context.values, telemetry(scope.space));
 });
