@@ -16,14 +16,14 @@ import { auditIssued } from "./test/issued.ts";
 import { createMemoryDirectory } from "./test/memory-disk.ts";
 import { TALLY_FILE } from "./test/reporter.ts";
 import { PRINTED_FOLDER, findLeaks } from "./test/secrets.ts";
-import { DEFAULT_PROJECTS, type ProjectName, SUITE_FLAGS, needsDocker, selectProjects } from "./test/suites.ts";
+import { MEMORY_DISK_PROJECTS, type ProjectName, SUITE_FLAGS, needsDocker, selectProjects } from "./test/suites.ts";
 import { EMPTY_TALLY, type Tally, add, isSuccess, parseTally, tallyLine, withExitCode } from "./test/tally.ts";
 
 const VITEST = join(import.meta.dirname, "..", "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(import.meta.dirname, "test", "reporter.ts");
 
 async function runVitest(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
-  const memory = projects.every((name) => DEFAULT_PROJECTS.includes(name)) ? createMemoryDirectory() : undefined;
+  const memory = projects.every((name) => MEMORY_DISK_PROJECTS.includes(name)) ? createMemoryDirectory() : undefined;
   const directory = memory ?? mkdtempSync(join(tmpdir(), "cotal-run-"));
   const tallyFile = join(directory, "tally.json");
   const outputs = join(directory, "outputs");

@@ -49,6 +49,7 @@ const SLOW = [
 /** The longest files of their projects. */
 export const START_FIRST = [
   "test/e2e/*",
+  "test/package/*",
   "test/broker/{client,trust}/*",
   "test/broker/delivery/{anycast,connection-checker}.*",
   "test/broker/safety/attacks.*",
@@ -60,8 +61,13 @@ export const START_FIRST = [
 /** For the integration project. All other projects run at production values. */
 const SHORT_TIMINGS = { settleMs: 500, leaseTtlMs: 6000, pollSpeedup: 3 };
 
-/** Lets `plane.run` use test/support/cli-in-process.ts. */
-const IN_PROCESS_CLI = { COTAL_TEST_CLI_IN_PROCESS: "1" };
+/** Saves start-up time in the projects that need no outside host. */
+const LOCAL_ENV = {
+  // Lets `plane.run` use test/support/cli-in-process.ts.
+  COTAL_TEST_CLI_IN_PROCESS: "1",
+  // Every Node process would otherwise parse the machine's certificates.
+  NODE_EXTRA_CA_CERTS: "",
+};
 
 /** Most tests spend more time waiting for brokers and daemons than computing, so workers outnumber cores. */
 const WORKERS = Math.min(2 * availableParallelism() + 1, 12);
@@ -69,31 +75,35 @@ const WORKERS = Math.min(2 * availableParallelism() + 1, 12);
 // Projects with the same `groupOrder` share one pool of workers. Groups run one after the other.
 // Without isolation, a worker imports the source once instead of once per file.
 const quick = { sequence: { groupOrder: 1 }, maxWorkers: WORKERS, isolate: false };
-const slow = { sequence: { groupOrder: 2 }, maxWorkers: WORKERS - 1, env: IN_PROCESS_CLI };
-const container = { sequence: { groupOrder: 5 }, maxWorkers: 1 };
+const slow = { sequence: { groupOrder: 2 }, maxWorkers: WORKERS - 1, env: LOCAL_ENV };
+const installed = { sequence: { groupOrder: 3 }, maxWorkers: 3 };
 const notQuick = [...CRASH, ...CLUSTER, ...SLOW];
 
 const PROJECTS = {
   integration: {
     ...quick,
-    env: { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...IN_PROCESS_CLI },
+    env: { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV },
     include: ["test/**/*.test.ts"],
     exclude: ["test/{unit,bench,browser,package,agents,compat,long,container}/**", ...notQuick],
   },
-  unit: { ...quick, include: ["test/unit/**/*.test.ts"], exclude: notQuick },
+  unit: { ...quick, env: LOCAL_ENV, include: ["test/unit/**/*.test.ts"], exclude: notQuick },
   crash: { ...slow, include: CRASH, exclude: CLUSTER },
   cluster: { ...slow, include: CLUSTER },
   slow: { ...slow, include: SLOW, exclude: [...CRASH, ...CLUSTER] },
-  release: { sequence: { groupOrder: 3 }, maxWorkers: 2, include: ["test/{package,agents,compat}/**/*.test.ts"] },
+  release: { ...installed, include: ["test/{package,agents,compat}/**/*.test.ts"] },
   browser: {
-    sequence: { groupOrder: 6 },
-    maxWorkers: 2,
-    env: { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...IN_PROCESS_CLI },
+    ...installed,
+    env: { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV },
     include: ["test/browser/*.test.ts"],
   },
-  long: { sequence: { groupOrder: 4 }, maxWorkers: 3, include: ["test/long/**/*.test.ts"] },
-  container: { ...container, include: ["test/container/*.test.ts"] },
-  "container-long": { ...container, include: ["test/container/long/**/*.test.ts"] },
+  long: {
+    sequence: { groupOrder: 4 },
+    maxWorkers: 3,
+    env: { NODE_EXTRA_CA_CERTS: "" },
+    include: ["test/long/**/*.test.ts"],
+  },
+  container: { ...installed, include: ["test/container/*.test.ts"] },
+  "container-long": { sequence: { groupOrder: 5 }, maxWorkers: 1, include: ["test/container/long/**/*.test.ts"] },
 };
 
 export type ProjectName = keyof typeof PROJECTS;
@@ -105,6 +115,9 @@ export const projects: TestProjectInlineConfiguration[] = Object.entries(PROJECT
 
 export const DEFAULT_PROJECTS: readonly ProjectName[] = ["integration", "unit"];
 
+/** Projects whose temporary files may be in memory. Their tests kill processes but never the machine. */
+export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...DEFAULT_PROJECTS, "crash", "cluster", "slow"];
+
 /** The flags of scripts/test.ts and the projects that each selects. */
 export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<string, readonly ProjectName[]>([
   ["--crash", ["crash"]],
@@ -114,6 +127,7 @@ export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<
   ["--browser", ["browser"]],
   ["--long", [...DEFAULT_PROJECTS, "crash", "cluster", "slow", "release", "browser", "long"]],
   ["--container", ["container"]],
+  ["--installed", ["release", "browser", "container"]],
   ["--with-container", [...DEFAULT_PROJECTS, "container"]],
 ]);
 
