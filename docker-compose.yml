@@ -1,6 +1,7 @@
 # Runs a space with `docker compose up`. See .env.example and docs/operations/deploy.md.
 #
-#   trust, spaces   run once at each `up`, to create keys and renew credentials
+#   trust, spaces   run once at each `up`, to create keys and accounts
+#   renewer         renews the credentials in the key volumes; it has no network
 #   broker          one nats-server; deploy/cluster.yml adds two more
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
@@ -39,6 +40,7 @@ x-space: &space
   COTAL_SERVERS: nats://broker:4222
   COTAL_SPACES: ${COTAL_SPACES:-main}
   COTAL_LOG_LEVEL: ${COTAL_LOG_LEVEL:-info}
+  COTAL_MAX_CREDENTIAL_SECONDS: &lifetime ${COTAL_MAX_CREDENTIAL_SECONDS:-}
   HTTPS_PROXY: ${HTTPS_PROXY:-${https_proxy:-}}
   NO_PROXY: ${NO_PROXY:-${no_proxy:-}}
   NODE_EXTRA_CA_CERTS: &extra-ca ${NODE_EXTRA_CA_CERTS:+/etc/cotal/extra-ca.pem}
@@ -110,7 +112,11 @@ services:
   spaces:
     <<: [*image, *tight]
     command: [node, services/trust/initialise.ts, spaces, "${COTAL_SPACES:-main}"]
-    environment: { COTAL_SERVERS: "nats://broker:4222", COTAL_AUTH_DEV_ISSUER: *dev, NODE_EXTRA_CA_CERTS: *extra-ca }
+    environment:
+      COTAL_SERVERS: nats://broker:4222
+      COTAL_AUTH_DEV_ISSUER: *dev
+      COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
+      NODE_EXTRA_CA_CERTS: *extra-ca
     healthcheck: { disable: true }
     networks: [plane]
     volumes:
@@ -124,6 +130,25 @@ services:
       - desk:/desk
     depends_on:
       broker: { condition: service_healthy }
+
+  renewer:
+    <<: [*image, *tight]
+    command: [node, --max-semi-space-size=4, services/trust/renewer.ts]
+    restart: unless-stopped
+    environment: { COTAL_STATE: /state, COTAL_MAX_CREDENTIAL_SECONDS: *lifetime }
+    network_mode: none
+    volumes:
+      - state:/state:nocopy
+      - keys-provisioner:/keys/provisioner:nocopy
+      - keys-auth:/keys/auth:nocopy
+      - keys-delivery:/keys/delivery:nocopy
+      - keys-serving:/keys/serving:nocopy
+      - keys-workflow:/keys/workflow:nocopy
+      - keys-manager:/keys/manager:nocopy
+      - desk:/desk:nocopy
+    depends_on:
+      spaces: { condition: service_completed_successfully }
+    deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
 
   provisioner:
     <<: *daemon
@@ -297,6 +322,7 @@ services:
     environment:
       COTAL_SERVER: nats://broker:4222
       COTAL_CONSOLE_ADDRESS: http://console:7680
+      COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
       NODE_EXTRA_CA_CERTS: *extra-ca
     healthcheck: { disable: true }
     # Share auth-edge's network, to reach its exchange on 127.0.0.1.

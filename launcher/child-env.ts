@@ -1,6 +1,7 @@
 /** Builds the environment of child processes. Secrets are passed as file paths, never as values. */
 import { join } from "node:path";
 import { timingsEnv } from "../shared/async/timings.ts";
+import { LIFETIME_LIMIT } from "../shared/trust/lifetimes.ts";
 
 const CACHE = join(import.meta.dirname, "..", "node_modules", ".cache", "cotal");
 
@@ -12,14 +13,14 @@ export function compileCache(): string {
   return process.env["NODE_COMPILE_CACHE"] ?? CACHE;
 }
 
-/**
- * Returns this process's environment plus `overrides`. Drops `NODE_OPTIONS` and the `COTAL_*` settings, which are meant
- * for the CLI.
- */
+/** `NODE_OPTIONS` and most `COTAL_*` settings are meant for the CLI. */
+const isInherited = (name: string): boolean =>
+  name === LIFETIME_LIMIT.variable || (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
+
+/** Returns the inherited part of this process's environment, plus `overrides`. */
 export function childEnv(overrides: Readonly<Record<string, string>> = {}): Record<string, string> {
   const inherited = Object.entries(process.env).filter(
-    (entry): entry is [string, string] =>
-      entry[1] !== undefined && !entry[0].startsWith("COTAL_") && entry[0] !== "NODE_OPTIONS",
+    (entry): entry is [string, string] => entry[1] !== undefined && isInherited(entry[0]),
   );
   return {
     ...Object.fromEntries(inherited),

@@ -11,10 +11,9 @@
  * 4. Only the trust program reads keys; the launcher never does.
  */
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { DAEMONS, type DaemonName, daemonsFor } from "../shared/trust/daemons.ts";
 import { compareVersions } from "../shared/broker/connection/minimum-version.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../shared/protocol/base/errors.ts";
 import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
 import { spaceToken } from "../shared/protocol/base/subjects.ts";
 import { storedAuthMode } from "../shared/trust/space-file.ts";
@@ -28,11 +27,12 @@ import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, livePlane, readPlane, removePlane } from "./plane-record.ts";
 import { terminateProcess, ownIdentity } from "../shared/daemon/process-identity.ts";
-import { LOOPBACK, knownSpaces, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
+import { LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
+import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
 
 export type PlaneOptions = {
   /** Path of the state directory. */
@@ -62,7 +62,6 @@ export type Plane = {
 const daemonProgram = (daemon: string): string => programPath(`services/${daemon}/main`);
 const BROKER = "broker";
 const BROKER_GRACE_MS = 2500;
-const DAY_MS = 86_400_000;
 
 /** Resolves when the plane is ready. On failure it stops every child before rejecting. */
 export async function startPlane(options: PlaneOptions): Promise<Plane> {
@@ -157,6 +156,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     startChild(BROKER, () => launchBroker(brokerOptions(state, binary, port))),
   );
   if (spaceCreated !== undefined) await timed("space", `accounts and keys for ${space}`, () => spaceCreated);
+  if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : {}) });
   const startDaemon = (name: DaemonName): Promise<void> =>
     startChild(name, () => {
@@ -177,11 +177,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
   await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, () => startDaemon(name))));
   recorder.phase("ready");
-  if (!isOpen) {
-    const otherSpaces = knownSpaces(state).filter((name) => name !== space);
-    void renewSpaces(state, otherSpaces, server, report, signal);
-    void renewDaily(state, server, report, signal);
-  }
+  if (!isOpen) void updateOtherSpaces(options, server, space);
   return { server, port, space, auth, state, ms: Math.round(performance.now() - startedAt) };
 }
 
@@ -228,39 +224,6 @@ function stepTimer(report: Report) {
     report({ kind: "step", step, ms: Math.round(performance.now() - startedAt), detail });
     return value;
   };
-}
-
-/** Renews each space's operator credentials in turn, reporting failures as warnings. */
-async function renewSpaces(
-  state: string,
-  spaces: readonly string[],
-  server: string,
-  report: Report,
-  signal: AbortSignal,
-): Promise<void> {
-  for (const space of spaces) {
-    if (signal.aborted) return;
-    try {
-      await runTrust(TrustCommand.Space, { state, space, server }, signal);
-    } catch (thrown) {
-      if (signal.aborted) return;
-      const { message, next } = toCotalError(thrown);
-      report({ kind: "warning", message: `space ${space}: ${message}`, next: next ?? "run cotal space add again" });
-    }
-  }
-}
-
-/** Operator credentials last 30 days. This daily pass renews those that are past half their lifetime. */
-async function renewDaily(state: string, server: string, report: Report, signal: AbortSignal): Promise<void> {
-  for (;;) {
-    try {
-      await sleep(DAY_MS, undefined, { signal, ref: false });
-    } catch {
-      // The plane is stopping.
-      return;
-    }
-    await renewSpaces(state, knownSpaces(state), server, report, signal);
-  }
 }
 
 /** Stops the children of a killed launcher. Usually only the broker remains, since daemons exit with their parent. */

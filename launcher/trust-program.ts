@@ -24,6 +24,7 @@ const ErrorReply = z.looseObject({
 export const TrustCommand = {
   Init: "init",
   Space: "space",
+  Renew: "renew",
   Revoke: "revoke",
   Servers: "servers",
   Backup: "backup",

@@ -29,6 +29,7 @@ import type { Target } from "../connection/target.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
 import { workflowFindings } from "./workflows.ts";
+import { isRenewalOverdue } from "../../shared/trust/lifetimes.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -171,14 +172,12 @@ async function checkServers(target: Target): Promise<Results> {
   return [...serverFindings(report), ...serverNotes(report)];
 }
 
-const EXPIRY_WARNING_SECONDS = 7 * 86_400;
-
 async function checkOperatorCredential({ state, space: name }: Target): Promise<readonly Finding[]> {
   const file = trustPaths(state).operatorCreds(name);
   if (!existsSync(file)) return [];
   const { expires } = readCredsFile(file).view;
   const secondsLeft = expires === undefined ? Number.POSITIVE_INFINITY : expires - Date.now() / 1000;
-  if (secondsLeft > EXPIRY_WARNING_SECONDS) return [];
+  if (!isRenewalOverdue(secondsLeft)) return [];
   const days = Math.floor(secondsLeft / 86_400);
   const message =
     secondsLeft <= 0 ? "the operator's credential has expired" : `the operator's credential expires in ${days} days`;

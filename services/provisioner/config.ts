@@ -12,7 +12,7 @@ export const provisionerConfig = defineServiceConfig("provisioner", DEFAULT_LIMI
     env: "COTAL_REPLICAS",
     schema: wholeNumber(1, 3),
     default: 1,
-    doc: "Replicas of each stream in a new space: 1, or 3 in a cluster. Existing spaces are not changed.",
+    doc: "Replicas of each stream in a new space: 1, or 3 in a cluster. 2 is treated as 1, with a warning. Existing spaces are not changed.",
     example: "3",
   }),
   serveSeconds: setting({

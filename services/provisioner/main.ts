@@ -5,6 +5,7 @@ import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
 import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
 import { journalTelemetry } from "./journal/telemetry.ts";
+import { limitLifetime } from "../../shared/trust/lifetimes.ts";
 
 void runService("provisioner", provisionerConfig, (context) => {
   const { mode, replicas, serveSeconds } = context.values;
@@ -12,6 +13,11 @@ void runService("provisioner", provisionerConfig, (context) => {
   const timers = timerTelemetry(context);
   const journal = journalTelemetry(context);
   if (mode === "open") context.log.warn("The broker is open: clients are not authenticated and have full access");
+  if (replicas === 2) {
+    context.log.warn("COTAL_REPLICAS=2 is not supported, so new spaces get one replica", {
+      next: "set it to 3; two replicas would stop accepting writes if either server failed",
+    });
+  }
   const open = mode === "open" ? openUnauthenticatedSpace : openSpace;
   return (scope) =>
     open(scope, {
@@ -19,6 +25,6 @@ void runService("provisioner", provisionerConfig, (context) => {
       timers: timers(scope.space),
       journal: journal(scope.space),
       replicas: replicas === 3 ? 3 : 1,
-      serveSeconds,
+      serveSeconds: limitLifetime(serveSeconds),
     });
 });

@@ -19,12 +19,13 @@ import { mintUser } from "../../shared/trust/jwt.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { systemOwner } from "../../shared/trust/owner.ts";
 import type { BrokerTrust } from "./broker-trust.ts";
-import { type SpaceTrust, existingCredential, appendIssued } from "./space-trust.ts";
+import { type SpaceTrust, existingCredential, appendIssued, isCurrent } from "./space-trust.ts";
+import { limitLifetime } from "../../shared/trust/lifetimes.ts";
 
 type SystemProfile = "connection-evictor" | "membership-observer";
 type SystemTrust = Pick<BrokerTrust, "system" | "systemSigner">;
 
-/** Replaces each credential that is missing, damaged or past half its lifetime. */
+/** Replaces each credential that is missing, damaged, past half its lifetime or signed by a rotated key. */
 export async function ensureSystemCredentials(
   state: string,
   trust: SpaceTrust,
@@ -59,12 +60,13 @@ async function renewIfDue<Name extends SystemProfile>(
 ): Promise<void> {
   const folder = trustPaths(state).delivery(space);
   const path = join(folder, file);
+  const lifeSeconds = limitLifetime(CredentialLifetime.Static);
+  if (isCurrent(path, broker.systemSigner, lifeSeconds, nowSeconds)) return;
   const existing = existingCredential(path);
-  if (existing !== undefined && (existing.expires ?? 0) - nowSeconds > CredentialLifetime.Static / 2) return;
   const user = newKey("user");
   const uid = readOrCreateUid(join(folder, DeliveryFile.Uid));
   const holder = { principal: principal(systemOwner(ownerSecret, space), "delivery"), uid };
-  const expires = nowSeconds + CredentialLifetime.Static;
+  const expires = nowSeconds + lifeSeconds;
   const { jwt } = await mintUser<Name>({
     profile,
     scope: scopeOf({ space, holder, inboxNonce: existing?.inboxNonce ?? generateNonce(randomBytes) }),

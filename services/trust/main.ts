@@ -6,6 +6,7 @@
  * init             --host H --port N [--monitor N] [--open]   create the operator and the broker's configuration
  * space            --space S --server URL [--auth M]          create or update accounts, keys and credentials
  *                  [--disk-bytes N] [--connections N]
+ * renew                                                       replace every credential file that is due
  * revoke           --space S --server URL --users U,U         revoke users and confirm that they are disconnected
  * servers          --server URL                               print each server's limits
  * backup           --space S --folder DIR                     export the owner secret and mint a read credential
@@ -32,7 +33,6 @@ import { storedAuthMode } from "../../shared/trust/space-file.ts";
 import { ensureBrokerTrust, systemCredential } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
 import { ensureAuthTrust, hasAuthTrust, publishAuth } from "./auth-trust.ts";
-import { ensureSystemCredentials } from "./delivery-trust.ts";
 import { accountLimits, setAccountLimits } from "./account-limits.ts";
 import {
   assertNoUnfinishedRestore,
@@ -42,17 +42,10 @@ import {
   mintBackupCredential,
 } from "./backup-credentials.ts";
 import { withTrustLock } from "./lock.ts";
-import { ensureRequesterCredentials } from "./requester-trust.ts";
+import { ensureCredentials, renewSpaces } from "./renewal.ts";
 import { finishRotation, rotateSigners, rotatingSigners } from "./rotation.ts";
 import { sweepTrust } from "./sweep.ts";
-import {
-  type SpaceTrust,
-  addRevoked,
-  ensureOperatorCredential,
-  ensureSpaceTrust,
-  publishSpace,
-  activeRevocations,
-} from "./space-trust.ts";
+import { type SpaceTrust, addRevoked, ensureSpaceTrust, publishSpace, activeRevocations } from "./space-trust.ts";
 import {
   READ_ONLY_ATTEMPTS,
   assertServers,
@@ -70,6 +63,7 @@ type Options = Readonly<Record<string, string | boolean | undefined>>;
 const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> = {
   init: (options) => runLocked(options, init),
   space: (options) => runLocked(options, space),
+  renew: (options) => runLocked(options, renew),
   revoke: (options) => runLocked(options, revoke),
   backup: (options) => runLocked(options, backup),
   restore: (options) => runLocked(options, restore),
@@ -134,9 +128,7 @@ async function space(options: Options): Promise<object> {
     const auth = authMode(options["auth"], storedAuthMode(stateDir, name));
     if (auth === "user") ensureAuthTrust(stateDir, spaceTrust);
     await pushSpace(stateDir, name, connection);
-    await ensureOperatorCredential(stateDir, spaceTrust, auth, now);
-    await ensureSystemCredentials(stateDir, spaceTrust, trust, auth, now);
-    await ensureRequesterCredentials(stateDir, spaceTrust, auth, now);
+    await ensureCredentials(stateDir, spaceTrust, auth, now);
     if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
     publishKeyFolders(stateDir, spaceTrust, auth);
     publishSpace(stateDir, spaceTrust, auth);
@@ -146,9 +138,14 @@ async function space(options: Options): Promise<object> {
   }
 }
 
+async function renew(options: Options): Promise<object> {
+  await renewSpaces(required(options, "state"), nowSeconds());
+  return { kind: "renewed" };
+}
+
 /** Generates new signing keys. The old ones stay valid until `finish-rotation`. */
 async function rotate(options: Options): Promise<object> {
-  return withExistingSpace(options, async ({ state: stateDir, name, trust, push }) => {
+  return withExistingSpace(options, async ({ state: stateDir, name, push }) => {
     const now = nowSeconds();
     const keys = await rotateSigners(stateDir, name, now, push);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
@@ -156,9 +153,7 @@ async function rotate(options: Options): Promise<object> {
     // Reissue these with the new keys, or they would stop working when the rotation finishes.
     const { operatorCreds, sentinel } = trustPaths(stateDir);
     for (const path of [operatorCreds(name), sentinel(name)]) rmSync(path, { force: true });
-    await ensureOperatorCredential(stateDir, spaceTrust, auth, now);
-    await ensureSystemCredentials(stateDir, spaceTrust, trust, auth, now);
-    await ensureRequesterCredentials(stateDir, spaceTrust, auth, now);
+    await ensureCredentials(stateDir, spaceTrust, auth, now);
     if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
     return { kind: "rotated", space: name, keys };
   });
@@ -176,7 +171,6 @@ type SpaceUpdate = {
   /** Path of the state directory. */
   readonly state: string;
   readonly name: string;
-  readonly trust: Awaited<ReturnType<typeof ensureBrokerTrust>>;
   readonly push: () => Promise<void>;
 };
 
@@ -190,7 +184,7 @@ async function withExistingSpace(options: Options, run: (update: SpaceUpdate) =>
   const connection = await connectSystem(required(options, "server"), await systemCredential(trust, nowSeconds()));
   try {
     await assertServers(connection);
-    return await run({ state: stateDir, name, trust, push: () => pushSpace(stateDir, name, connection) });
+    return await run({ state: stateDir, name, push: () => pushSpace(stateDir, name, connection) });
   } finally {
     await connection.drain();
   }

@@ -12,18 +12,17 @@ import { PROFILES } from "../../shared/grants/matrix.ts";
 import { Account } from "../../shared/grants/row.ts";
 import { generateNonce, principal } from "../../shared/protocol/base/principals.ts";
 import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
-import { formatCreds, readCredsFile } from "../../shared/trust/creds.ts";
+import { formatCreds } from "../../shared/trust/creds.ts";
 import { KeyFile, REQUESTER_FILE } from "../../shared/trust/daemon-folder.ts";
 import { daemonsFor, hasSigningKeys } from "../../shared/trust/daemons.ts";
 import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
 import { mintUser } from "../../shared/trust/jwt.ts";
 import { newKey } from "../../shared/trust/keys.ts";
-import { jsonObject } from "../../shared/trust/nats-jwt.ts";
 import { systemOwner } from "../../shared/trust/owner.ts";
-import { type SpaceTrust, appendIssued } from "./space-trust.ts";
+import { type SpaceTrust, appendIssued, isCurrent } from "./space-trust.ts";
+import { limitLifetime } from "../../shared/trust/lifetimes.ts";
 
 const PROFILE = "credential-requester";
-const { lifeSeconds } = PROFILES[PROFILE];
 
 /** Replaces each credential that is missing, damaged, past half its lifetime or signed by a rotated key. */
 export async function ensureRequesterCredentials(
@@ -32,10 +31,11 @@ export async function ensureRequesterCredentials(
   auth: "static" | "user",
   nowSeconds: number,
 ): Promise<void> {
+  const lifeSeconds = limitLifetime(PROFILES[PROFILE].lifeSeconds);
   for (const daemon of daemonsFor(auth)) {
     const folder = trustPaths(state).keys(daemon, space);
     const path = join(folder, REQUESTER_FILE);
-    if (hasSigningKeys(daemon) || isCurrent(path, keys.frontSigner.publicKey, nowSeconds)) continue;
+    if (hasSigningKeys(daemon) || isCurrent(path, keys.frontSigner, lifeSeconds, nowSeconds)) continue;
     const user = newKey("user");
     const who = principal(systemOwner(ownerSecret, space), daemon);
     const uid = readOrCreateUid(join(folder, KeyFile.Uid));
@@ -52,16 +52,5 @@ export async function ensureRequesterCredentials(
     });
     appendIssued(state, space, auth, nowSeconds, { ...who, uid, credentialId: user.publicKey, expires, reads: false });
     writePrivate(path, formatCreds(jwt, user));
-  }
-}
-
-function isCurrent(path: string, signer: string, nowSeconds: number): boolean {
-  try {
-    const { jwt, view } = readCredsFile(path);
-    const issuer = jsonObject(jwt.split(".")[1] ?? "")?.["iss"];
-    return issuer === signer && (view.expires ?? 0) - nowSeconds > lifeSeconds / 2;
-  } catch {
-    // Missing or damaged.
-    return false;
   }
 }

@@ -31,8 +31,10 @@ import {
 import { IssuedList } from "../../shared/trust/issued.ts";
 import type { SpaceFile } from "../../shared/trust/space-file.ts";
 import { type CredentialView, mintUser, publishSubjects } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { newKey, type SigningKey } from "../../shared/trust/keys.ts";
 import { systemOwner } from "../../shared/trust/owner.ts";
+import { limitLifetime } from "../../shared/trust/lifetimes.ts";
+import { jsonObject } from "../../shared/trust/nats-jwt.ts";
 
 export type SpaceTrust = {
   readonly space: string;
@@ -81,18 +83,20 @@ export async function ensureOperatorCredential(
   const uidPath = join(trustPaths(state).spaceTrust(trust.space), "operator.uid");
   const revoked = revokedUsers(state, trust.space);
   const existing = existingCredential(path);
+  const lifeSeconds = limitLifetime(CredentialLifetime.Static);
   if (existing !== undefined && existsSync(listPath)) {
-    const { expires = 0, userKey } = existing;
-    if (userKey in revoked) writePrivate(uidPath, generateLifecycleUid(randomBytes));
-    else if (expires - nowSeconds > CredentialLifetime.Static / 2 && allowsEveryCommand(path)) return;
+    if (existing.userKey in revoked) writePrivate(uidPath, generateLifecycleUid(randomBytes));
+    else if (isCurrent(path, trust.keys.frontSigner, lifeSeconds, nowSeconds) && allowsEveryCommand(path)) return;
   }
   const user = newKey("user");
   const uid = readOrCreateUid(uidPath);
   const holder = { principal: principal(systemOwner(trust.ownerSecret, trust.space), "operator"), uid };
-  const expires = nowSeconds + CredentialLifetime.Static;
+  const expires = nowSeconds + lifeSeconds;
+  // A running command can use the new file only if its inbox prefix is unchanged.
+  const inboxNonce = existing?.uid === uid ? existing.inboxNonce : generateNonce(randomBytes);
   const { jwt } = await mintUser({
     profile: "operator",
-    scope: { space: trust.space, holder, inboxNonce: generateNonce(randomBytes) },
+    scope: { space: trust.space, holder, inboxNonce },
     account: Account.Front,
     accountKey: trust.keys.front.publicKey,
     signer: trust.keys.frontSigner,
@@ -149,6 +153,18 @@ export function existingCredential(path: string): CredentialView | undefined {
     return readCredsFile(path).view;
   } catch {
     return undefined;
+  }
+}
+
+/** True if the file holds a credential from `signer` with between half and all of `lifeSeconds` left. */
+export function isCurrent(path: string, signer: SigningKey, lifeSeconds: number, nowSeconds: number): boolean {
+  try {
+    const { jwt, view } = readCredsFile(path);
+    const issuer = jsonObject(jwt.split(".")[1] ?? "")?.["iss"];
+    const secondsLeft = (view.expires ?? 0) - nowSeconds;
+    return issuer === signer.publicKey && secondsLeft > lifeSeconds / 2 && secondsLeft <= lifeSeconds;
+  } catch {
+    return false;
   }
 }
 

@@ -24,7 +24,7 @@ const MANAGED_AUTH_FILES: ReadonlySet<string> = new Set(
 export function sweepTrust(state: string): void {
   const paths = trustPaths(state);
   sweepStaged(paths.root, ALL);
-  for (const space of listSpaces(paths.spaces)) {
+  for (const space of listSpaces(state)) {
     for (const folder of [paths.spaceTrust(space), dirname(paths.operatorCreds(space))]) sweepStaged(folder, ALL);
     for (const daemon of DAEMON_NAMES) {
       sweepStaged(paths.keys(daemon, space), (file) => daemon !== "auth" || MANAGED_AUTH_FILES.has(file));
@@ -33,9 +33,9 @@ export function sweepTrust(state: string): void {
   }
 }
 
-function listSpaces(folder: string): readonly string[] {
+export function listSpaces(state: string): readonly string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(trustPaths(state).spaces);
   } catch {
     // No space exists yet.
     return [];

@@ -7,6 +7,7 @@
 import { z } from "zod";
 import { type Setting, type SettingValues, setting } from "./config.ts";
 import { LOG_LEVELS } from "./log.ts";
+import { LIFETIME_LIMIT } from "../trust/lifetimes.ts";
 
 /** Builds a schema from a function that returns `undefined` for invalid input. */
 function schemaFrom<T>(expected: string, read: (value: unknown) => T | undefined): z.ZodType<T> {
@@ -141,6 +142,13 @@ export const SPACE_SETTINGS = {
     default: ["main"],
     doc: "Comma-separated spaces to serve. `*` serves every space that has keys, including those added later.",
     example: "main,lab",
+  }),
+  // Validated and documented here. `limitLifetime` applies it.
+  maxCredentialSeconds: setting({
+    env: LIFETIME_LIMIT.variable,
+    schema: wholeNumber(LIFETIME_LIMIT.min, LIFETIME_LIMIT.max).optional(),
+    doc: "Maximum lifetime in seconds of credentials that are renewed automatically. Give every process the same value.",
+    example: "3600",
   }),
 } satisfies Record<string, Setting<unknown>>;
 

@@ -17,6 +17,7 @@ import { generateNonce } from "../protocol/base/principals.ts";
 import type { SigningKey } from "../trust/keys.ts";
 import type { DaemonKeys } from "./keys.ts";
 import type { SpaceScope } from "./scope.ts";
+import { limitLifetime } from "../trust/lifetimes.ts";
 
 /** A NATS user, with the account and signing key that issue its JWTs. */
 export type ServiceUser = {
@@ -65,7 +66,7 @@ export const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
 /** `storeHolder`, if given, is the principal and UID to use in the store account instead of the service's own. */
 export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?: Holder): Identity {
-  const { space, users, lifeSeconds = CredentialLifetime.Host } = scope;
+  const { space, users, lifeSeconds = limitLifetime(CredentialLifetime.Host) } = scope;
   const me = { principal: daemonPrincipal(keys.ownerSecret, space, scope.daemon), uid: keys.uid };
   const userIn = (account: "front" | "store", signer: SigningKey, holder: Holder = me): ServiceUser => ({
     account,

@@ -15,13 +15,15 @@ import { readRequesterKeys } from "./keys.ts";
 import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
 import type { SpaceScope } from "./scope.ts";
 import { waitFor } from "./wait.ts";
+import { limitLifetime } from "../trust/lifetimes.ts";
+import { CredentialLifetime } from "../grants/matrix.ts";
 
 const DEADLINE_MS = 5_000;
 
 type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch" | "endpoint">;
 
 export function createRequester(scope: SpaceScope) {
-  const { space, users, lifeSeconds } = scope;
+  const { space, users, lifeSeconds = limitLifetime(CredentialLifetime.Host) } = scope;
   const readKeys = () => readRequesterKeys(keyFolder(scope.daemon, scope.keysPattern, space));
   const { file, requester } = readKeys();
   const me = { principal: requester.view.principal, uid: requester.view.uid };
@@ -45,7 +47,7 @@ export function createRequester(scope: SpaceScope) {
   const credential = async (request: CredentialRequest, { renew = true } = {}) => {
     const { publicKey: userKey, sign } = users.of(space, request.account);
     const inboxNonce = generateNonce(randomBytes);
-    const args = { ...request, userKey, inboxNonce, ...(lifeSeconds === undefined ? {} : { lifeSeconds }) };
+    const args = { ...request, userKey, inboxNonce, ...(renew ? { lifeSeconds } : {}) };
     let issued = await users.recordOrDiscard(space, () =>
       waitFor(scope, ledgerWriterWait(file.mode), () => send(args)),
     );

@@ -89,7 +89,16 @@ export async function openScope<T extends object>(
     onClose: releases.add,
   };
   const renew = async (): Promise<void> => {
-    for (const step of renewals) await step();
+    // A step that keeps failing must not prevent a later one from renewing its credential.
+    const errors: unknown[] = [];
+    for (const step of renewals) {
+      try {
+        await step();
+      } catch (error) {
+        errors.push(error);
+      }
+    }
+    if (errors.length > 0) throw errors[0];
   };
   const close = async (): Promise<void> => {
     const errors: unknown[] = [];
@@ -120,7 +129,7 @@ function connectOptions(
   { authenticator, inboxPrefix }: Login,
   reconnect: Reconnect,
 ): ConnectOptions {
-  const options = { servers, signal, name: `${daemon} ${space} ${name}`, reconnect, inboxPrefix };
+  const options = { servers, signal, name: `${daemon} ${space} ${name}`, reconnect, inboxPrefix, isRenewed: true };
   return authenticator === undefined ? options : { ...options, authenticator };
 }
 

@@ -10,13 +10,14 @@ import type { Check, Health } from "../daemon/health.ts";
 import type { Loop, LoopEnd } from "../daemon/supervise.ts";
 import type { Context } from "../daemon/lifecycle.ts";
 import type { Fields, Log } from "../daemon/log.ts";
+import { renewalInterval } from "../trust/lifetimes.ts";
 
 /** In a list of spaces, matches every space, including those added later. */
 export const EVERY_SPACE = "*";
 
 /** How often to check for new spaces. */
 const SCAN_MS = pollInterval(500);
-const RENEW_EVERY = { ms: 60_000, retryMs: pollInterval(5_000) };
+const renewalDelays = () => ({ ms: renewalInterval(60_000), retryMs: renewalInterval(pollInterval(5_000)) });
 
 const NO_SPACE_ADVICE = "create one with cotal up or cotal space add, or check this daemon's key folder";
 
@@ -82,7 +83,7 @@ export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>)
 }
 
 async function runSpace<Values>(
-  { context, open: openSpace, renewEvery = RENEW_EVERY }: SuperviseSpacesOptions<Values>,
+  { context, open: openSpace, renewEvery = renewalDelays() }: SuperviseSpacesOptions<Values>,
   space: string,
   loop: Loop,
   open: Map<string, ServedSpace>,
@@ -133,7 +134,7 @@ function explainAuthFailure(cause: unknown): unknown {
 async function renewUntilClosed(
   served: ServedSpace,
   loop: Loop,
-  { ms, retryMs }: typeof RENEW_EVERY,
+  { ms, retryMs }: ReturnType<typeof renewalDelays>,
   log: Log,
 ): Promise<LoopEnd> {
   const broken = served.broken.then((cause): LoopEnd => ({
@@ -185,6 +186,7 @@ type Connections = {
 function watchConnections(space: string, health: Health, log: Log): Connections {
   const checks = new Map<string, Check>();
   const waiting = new Set<string>();
+  const expired = new Set<string>();
   const removeCheck = (name: string): void => {
     checks.get(name)?.remove();
     checks.delete(name);
@@ -199,7 +201,10 @@ function watchConnections(space: string, health: Health, log: Log): Connections 
         checks.set(name, check);
         updateCheck(check, status);
       }
+      if (status.type === "down" && status.expired === true) expired.add(name);
       if (status.type === "retrying") {
+        // The first attempt after a credential expires is routine.
+        if (expired.delete(name)) return;
         if (!waiting.has(name)) log.warn("Waiting for the broker", { space, connection, err: status.error });
         waiting.add(name);
         return;

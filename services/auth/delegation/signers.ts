@@ -7,6 +7,7 @@ import type { Anchor, AnchorRole } from "../../../shared/protocol/signed/anchors
 import { keyIdOf } from "../../../shared/trust/artifacts.ts";
 import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
 import type { DelegationDeps } from "./dependencies.ts";
+import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
 
 /** How long a key is used. Its anchor also covers the lifetime of the last artifact that it signs. */
 const SIGNING_SECONDS = 86_400;
@@ -29,7 +30,7 @@ export function certifyKey(
     roles: [role],
     scope: { [role]: names },
     validFrom,
-    validTo: validFrom + SIGNING_SECONDS + artifactSeconds,
+    validTo: validFrom + limitLifetime(SIGNING_SECONDS) + artifactSeconds,
   });
 }
 

@@ -37,6 +37,7 @@ import { intersectChannelLists, normalisePermissions } from "../plane/envelope.t
 import { finishActorRetirement } from "../plane/retire.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
+import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
 
 export type RunDeps = PlaneDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
 
@@ -105,7 +106,7 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   if ((await readGate(ledger, run.uid))?.value.state !== "open") {
     await activate(ledger, activationRequestFor(deps, "enrol", holder.principal, run.uid), () => Promise.resolve());
   }
-  const lifeSeconds = CredentialLifetime.OneShot;
+  const lifeSeconds = limitLifetime(CredentialLifetime.OneShot);
   const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
   const scope = { space, holder, inboxNonce };
   const { jwt } = await mintUser<"agent" | "run-journal">({

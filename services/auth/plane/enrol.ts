@@ -32,6 +32,7 @@ import { type PlaneDeps, assertHoldsPlane, isNoPlane, retryLedgerConflicts } fro
 import type { KeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import type { ForwardedSignIn } from "./remote-plane.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
+import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
 
 /** Reserved for chat sessions (§10) and services (§13.1). */
 const RESERVED_PREFIXES = ["chat_", "svc_"] as const;
@@ -86,7 +87,7 @@ async function enrolOnce(
   const { lifecycleUid: uid } = row.value;
   const activeHead = await ensureActive(deps, row, who);
   const credentialId = activeHead?.currentCredentialId ?? rootCredentialId(uid, activeHead?.processEpoch ?? 1);
-  const rootExpires = Math.floor(deps.now() / 1000) + ROOT_LIFE_SECONDS;
+  const rootExpires = Math.floor(deps.now() / 1000) + limitLifetime(ROOT_LIFE_SECONDS);
   await recordRootCredential(ledger, { principal: who, uid, credentialId, expires: rootExpires });
   return { uid, credentialId, actor: row.value, rootExpires };
 }

@@ -6,10 +6,9 @@ import type { GroupEvent } from "../fanout/groups.ts";
 import { anycastTelemetry } from "./anycast.ts";
 import { feedTelemetry } from "./feed.ts";
 import { groupTelemetry } from "./groups.ts";
+import { isRenewalOverdue } from "../../../shared/trust/lifetimes.ts";
 
 export type SpaceTelemetry = ReturnType<ReturnType<typeof deliveryTelemetry>>;
-
-const EXPIRY_WARNING_SECONDS = 7 * 86_400;
 
 export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metrics">) {
   const { log, metrics } = context;
@@ -51,8 +50,8 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
       },
       onSystemExpiry: (at: number) => {
         expiry.set({ space }, at);
-        const isSoon = at - Date.now() / 1000 < EXPIRY_WARNING_SECONDS;
-        const next = "renew it by running cotal up or cotal space add where the space was created";
+        const isSoon = isRenewalOverdue(at - Date.now() / 1000);
+        const next = "read the log of what renews it: cotal up, the renewer container or the trust pod";
         if (isSoon && !warned) log.warn("A system-account credential expires soon", { space, at, next });
         warned = isSoon;
       },

@@ -41,6 +41,8 @@ export type ConnectOptions = {
   readonly authenticator?: Authenticator;
   /** Fetches credentials asynchronously. It is closed when the connection closes or fails to open. */
   readonly credentialProvider?: CredentialProvider;
+  /** The credential is renewed in time, so its expiry is not reported as an error. Implied by a provider. */
+  readonly isRenewed?: boolean;
   readonly inboxPrefix: string;
   /** Shown in the broker's monitoring, so it must not contain a secret. */
   readonly name: string;

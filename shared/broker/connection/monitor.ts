@@ -39,7 +39,7 @@ export function monitorConnection(
   backoff: ReconnectBackoff,
   gate: ReconnectGate,
 ): Connection {
-  const { reconnect, credentialProvider } = options;
+  const { reconnect, credentialProvider, isRenewed = credentialProvider !== undefined } = options;
   let info = nc.info ?? missingInfo();
   let isUp = true;
   let finalError: CotalError | undefined;
@@ -141,8 +141,8 @@ export function monitorConnection(
         break;
       }
       case "error":
-        if (credentialProvider !== undefined && isUp && status.error instanceof UserAuthenticationExpiredError) {
-          // Expiry is routine. The provider has the next credential or reports its own failure.
+        if (isRenewed && isUp && status.error instanceof UserAuthenticationExpiredError) {
+          // Expiry is routine. Whatever renews the credential reports its own failure.
           expired = true;
         } else if (isDenial(status.error)) {
           if (attempt !== undefined) attempt.denied = true;

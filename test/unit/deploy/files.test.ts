@@ -56,7 +56,7 @@ describe("A.05 container configuration", () => {
     }
   });
 
-  test("each daemon mounts only its own keys, read-only, and only one-shot containers mount all", () => {
+  test("each daemon mounts only its own keys, read-only, and only one-shot or offline containers mount all", () => {
     const mounts = (name: string): string[] =>
       found(/\b((?:state|desk|keys-[a-z]+):\/[^\s,\]]*(?:,nocopy)?)/g, of(base, name));
     expect(DAEMONS.map(mounts)).toEqual([
@@ -70,7 +70,10 @@ describe("A.05 container configuration", () => {
     expect([...base.keys()].filter((name) => mounts(name).some((one) => one.startsWith("state:")))).toEqual([
       "trust",
       "spaces",
+      "renewer",
     ]);
+    expect(of(base, "renewer")).toContain("network_mode: none");
+    expect(mounts("renewer")).toEqual(mounts("spaces").map((mount) => `${mount}:nocopy`));
     for (const name of ["trust", "spaces"]) expect(of(base, name)).not.toContain("restart:");
   });
 

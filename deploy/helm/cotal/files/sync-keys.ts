@@ -17,7 +17,8 @@ import { isDeepStrictEqual } from "node:util";
 
 const SYNC_MS = 30_000;
 const RETRY_MS = 5000;
-const RENEW_MS = 3_600_000;
+/** Hourly, or six times per lifetime if that is more often. */
+const RENEW_MS = 1000 * Math.min(3600, Number(process.env["COTAL_MAX_CREDENTIAL_SECONDS"] || Infinity) / 6);
 const REQUEST_TIMEOUT_MS = 30_000;
 const INITIALISE_TIMEOUT_MS = 600_000;
 
@@ -71,15 +72,18 @@ async function publish(name: string, folder: string): Promise<void> {
 async function publishDaemonKeys(): Promise<void> {
   for (const daemon of readdirSync(join(DATA, "keys"))) {
     for (const space of SPACES.split(",")) {
-      await publish(`${RELEASE}-keys-${daemon}-${space}`, join(DATA, "keys", daemon, space));
+      const folder = join(DATA, "keys", daemon, space);
+      // This file is written last.
+      if (existsSync(join(folder, "space.json"))) await publish(`${RELEASE}-keys-${daemon}-${space}`, folder);
     }
   }
 }
 
-function initialise(...args: readonly string[]): void {
-  const options = { stdio: "inherit", timeout: INITIALISE_TIMEOUT_MS } as const;
-  execFileSync(process.execPath, ["services/trust/initialise.ts", ...args, "--root", DATA], options);
+function run(...args: readonly string[]): void {
+  execFileSync(process.execPath, args, { stdio: "inherit", timeout: INITIALISE_TIMEOUT_MS });
 }
+
+const initialise = (...args: readonly string[]): void => run("services/trust/initialise.ts", ...args, "--root", DATA);
 
 async function assertKeysNotLost(): Promise<void> {
   if (existsSync(join(DATA, "state", "trust", "operator.nk"))) return;
@@ -87,26 +91,37 @@ async function assertKeysNotLost(): Promise<void> {
   throw new Error(`the volume has no operator key, but Secret ${BROKER_SECRET} names an operator; restore the volume`);
 }
 
-let renewAt = 0;
+let initialiseAt = 0;
 
 async function sync(): Promise<void> {
   await assertKeysNotLost();
-  const isDue = Date.now() >= renewAt;
+  const isDue = Date.now() >= initialiseAt;
   if (isDue) initialise("broker");
   await publish(BROKER_SECRET, join(DATA, "broker", "trust"));
-  if (isDue) {
-    // This fails until all brokers have started with the Secret above.
-    initialise("spaces", SPACES);
-    renewAt = Date.now() + RENEW_MS;
+  try {
+    if (isDue) initialiseSpaces();
+  } finally {
+    await publishDaemonKeys();
   }
-  await publishDaemonKeys();
+}
+
+function initialiseSpaces(): void {
+  try {
+    // This needs all brokers to be running, with the Secret above.
+    initialise("spaces", SPACES);
+    initialiseAt = Date.now() + RENEW_MS;
+  } catch (error) {
+    // Credentials must not expire because one broker is down.
+    run("services/trust/main.ts", "renew", "--state", join(DATA, "state"));
+    throw error;
+  }
 }
 
 for (;;) {
   try {
     await sync();
     writeFileSync(READY_FILE, "");
-    await sleep(SYNC_MS);
+    await sleep(Math.min(SYNC_MS, RENEW_MS));
   } catch (error) {
     rmSync(READY_FILE, { force: true });
     log("error", "Cannot update the keys; retrying", { reason: String(error) });

@@ -44,6 +44,9 @@ spec:
             - { name: COTAL_BROKERS, value: {{ join "," $brokers | quote }} }
             - { name: COTAL_SERVERS, value: {{ include "cotal.brokerUrl" . | quote }} }
             - { name: COTAL_AUTH_DEV_ISSUER, value: {{ quote .Values.auth.devIssuer }} }
+            {{- with .Values.env.COTAL_MAX_CREDENTIAL_SECONDS }}
+            - { name: COTAL_MAX_CREDENTIAL_SECONDS, value: {{ int64 . | quote }} }
+            {{- end }}
             {{- if .Values.extraCaConfigMap }}
             - { name: NODE_EXTRA_CA_CERTS, value: /etc/cotal/ca.crt }
             {{- end }}

@@ -15,6 +15,7 @@ import { type BearerSigner, MAX_BEARER_SECONDS, signBearer } from "../../../../s
 import { base64url } from "../../../../shared/trust/nats-jwt.ts";
 import type { Authority, AuthRejection } from "../authority-type.ts";
 import { type ChatDeps, principalOf } from "./dependencies.ts";
+import { limitLifetime } from "../../../../shared/trust/lifetimes.ts";
 
 export type ChatSigner = {
   readonly authority: Pick<Authority, "check">;
@@ -41,7 +42,7 @@ export async function chatBearer(
   const checked = await authority.check(act);
   if (!checked.ok) throw denied(checked);
   const iat = Math.floor(now() / 1000);
-  const expires = Math.min(iat + MAX_BEARER_SECONDS, idTokenExpires, exp, checked.rootExpires);
+  const expires = Math.min(iat + limitLifetime(MAX_BEARER_SECONDS), idTokenExpires, exp, checked.rootExpires);
   if (expires <= iat) {
     throw notExecuted(ErrorCode.Expired, "the ID token has expired", "sign in again: cotal login");
   }

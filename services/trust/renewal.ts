@@ -1,0 +1,41 @@
+/**
+ * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
+ * each `requester.creds`. Their users read them at every connect. Renewal needs neither the broker nor the operator key.
+ */
+import { trustPaths, readTrustFile } from "../../shared/trust/folder.ts";
+import { keyFromSeed } from "../../shared/trust/keys.ts";
+import { type SpaceFile, storedAuthMode } from "../../shared/trust/space-file.ts";
+import { ensureSystemCredentials } from "./delivery-trust.ts";
+import { ensureRequesterCredentials } from "./requester-trust.ts";
+import { type SpaceTrust, ensureOperatorCredential, ensureSpaceTrust } from "./space-trust.ts";
+import { listSpaces } from "./sweep.ts";
+
+/** Creates a space's missing credential files and replaces those that are due. */
+export async function ensureCredentials(
+  state: string,
+  trust: SpaceTrust,
+  auth: SpaceFile["auth"],
+  nowSeconds: number,
+): Promise<void> {
+  const { systemKey, systemSigner } = trustPaths(state);
+  const readKey = (path: string) => readTrustFile(path, (text) => keyFromSeed(text.trim()));
+  const systemKeys = { system: readKey(systemKey), systemSigner: readKey(systemSigner) };
+  await ensureOperatorCredential(state, trust, auth, nowSeconds);
+  await ensureSystemCredentials(state, trust, systemKeys, auth, nowSeconds);
+  await ensureRequesterCredentials(state, trust, auth, nowSeconds);
+}
+
+/** Call it under the trust lock. Tries every space before it throws the first error. */
+export async function renewSpaces(state: string, nowSeconds: number): Promise<void> {
+  const errors: unknown[] = [];
+  for (const space of listSpaces(state)) {
+    try {
+      // A space that is still being created or restored has no stored mode.
+      const auth = storedAuthMode(state, space);
+      if (auth !== undefined) await ensureCredentials(state, ensureSpaceTrust(state, space), auth, nowSeconds);
+    } catch (error) {
+      errors.push(error);
+    }
+  }
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,39 @@
+/** Keeps a container deployment's credential files renewed. It mounts every key, so its container has no network. */
+import { pause } from "../../shared/async/wait.ts";
+import { defineConfig, setting } from "../../shared/daemon/config.ts";
+import { runDaemon } from "../../shared/daemon/lifecycle.ts";
+import { COMMON_SETTINGS, SPACE_SETTINGS, line } from "../../shared/daemon/settings.ts";
+import type { Loop, LoopEnd } from "../../shared/daemon/supervise.ts";
+import { renewalInterval } from "../../shared/trust/lifetimes.ts";
+import { withTrustLock } from "./lock.ts";
+import { renewSpaces } from "./renewal.ts";
+import { sweepTrust } from "./sweep.ts";
+
+const CHECK_MS = 600_000;
+
+const config = defineConfig("COTAL_RENEWER_", {
+  ...COMMON_SETTINGS,
+  maxCredentialSeconds: SPACE_SETTINGS.maxCredentialSeconds,
+  state: setting({ env: "COTAL_STATE", schema: line, doc: "The state directory with the keys.", example: "/state" }),
+});
+
+async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
+  while (!loop.stopping.aborted) {
+    await withTrustLock(state, () => {
+      sweepTrust(state);
+      return renewSpaces(state, Math.floor(Date.now() / 1000));
+    });
+    loop.ok();
+    await pause(renewalInterval(CHECK_MS), loop.stopping);
+  }
+  return { kind: "done" };
+}
+
+await runDaemon({
+  name: "renewer",
+  config,
+  start: ({ values, supervise }) => {
+    supervise("renewal", (loop) => renewUntilStopped(values.state, loop), { capMs: renewalInterval(30_000) });
+    return Promise.resolve({ stopIntake: () => undefined, drain: () => undefined });
+  },
+});

@@ -1,0 +1,45 @@
+/** A local space with traffic, an agent and a run outlasts several lifetimes of every credential. */
+import { readFileSync } from "node:fs";
+import { expect, onTestFinished, test } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
+import { runsOf } from "../../shared/client/runs/runs.ts";
+import { readCredsFile } from "../../shared/trust/creds.ts";
+import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
+import { trustPaths } from "../../shared/trust/folder.ts";
+import { startManagedSpace } from "../support/managed-space.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/traffic.ts";
+
+const LIFETIME_SECONDS = 30;
+const PROGRAM = `
+const helper = await spawn("helper");
+for (let n = 0; n < 12; n += 1) {
+  await turn(helper, { name: "work", prompt: "hello" });
+  await sleep("${LIFETIME_SECONDS / 5}s");
+}`;
+
+test("cotal up renews every credential, and no daemon has to reopen the space", async () => {
+  const env = { COTAL_MAX_CREDENTIAL_SECONDS: String(LIFETIME_SECONDS) };
+  const { plane, session, open, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
+  onTestFinished(stop, 60_000);
+  const { state } = plane;
+  const member = await open(signedIn({ actor: "member", state }));
+  const traffic = await startTraffic([session], member, 200);
+  const runs = runsOf(session);
+  const { runId } = await runs.start({ source: PROGRAM });
+  expect(await runs.result(runId)).toMatchObject({ state: "completed" });
+  await traffic.waitForAcks(5);
+  expect(compare(await traffic.settle(() => readBackIds(session)))).toMatchObject(NOTHING_LOST);
+
+  // This needs both the operator's credential and the delivery service's system credential.
+  const revoke = async () => (await plane.run("actor", "revoke", "member")).code;
+  await expect.poll(revoke, { timeout: 60_000 }).toBe(0);
+  const { expires } = readCredsFile(trustPaths(state).operatorCreds("main")).view;
+  expect(expires).toBeLessThanOrEqual(Date.now() / 1000 + LIFETIME_SECONDS);
+  for (const daemon of DAEMON_NAMES) {
+    const log = readFileSync(planePaths(state).log(daemon), "utf8");
+    expect(log).toContain('"status":"down"');
+    expect(log.match(/Serving the space/g)?.length === 1 || log).toBe(true);
+    expect(log).not.toContain("The broker rejected");
+  }
+}, 300_000);
