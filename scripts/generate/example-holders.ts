@@ -11,6 +11,8 @@ function holder(actor: string, uid: string): HolderScope {
 }
 
 const alice = holder("alice", "alicealicealicealicealicea");
+const LAPTOP = "laptoplaptoplaptoplaptopla";
+const remoteManager = { ...holder(`svc_${LAPTOP}`, LAPTOP), instanceId: LAPTOP, epoch: 3 };
 
 export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> } = {
   agent: {
@@ -54,6 +56,8 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     transferWriter: { instanceId: "managermanagermanagermanag", hex: "ab".repeat(32) },
   },
   "dm-reader": alice,
+  "remote-manager": remoteManager,
+  "control-manager": remoteManager,
   service: {
     ...holder("svc_instanceinstanceinstancein", "instanceinstanceinstancein"),
     endpoint: "com.example.echo",

@@ -5,11 +5,13 @@ import type { ConnectionLimits } from "../../shared/protocol/chat/space-settings
 import { bearerAudience } from "../../shared/trust/auth-folder.ts";
 import { type CalloutEvent, DEFAULT_ANSWER_MS, serveCallout } from "./edge/callout.ts";
 import { type LimitSizes, createConnectLimits } from "./edge/connect-limits.ts";
-import { admitInstance } from "./edge/instance-admission.ts";
+import { instanceLogin } from "./edge/instance-admission.ts";
 import type { AuthKeys } from "./keys.ts";
 import { type FaceSettings, type FaceSource, type OpenFaces, openFaces } from "./open-faces.ts";
 import type { Chat } from "./plane/chat/chat.ts";
-import { admitDelegated } from "./delegation/admission.ts";
+import { delegatedLogin } from "./delegation/admission.ts";
+import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
+import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
 
 export type EdgeSettings = FaceSettings & {
   /** Maximum concurrent callout requests. */
@@ -18,18 +20,19 @@ export type EdgeSettings = FaceSettings & {
   readonly onCallout: (event: CalloutEvent) => void;
 };
 
-export type EdgeSource = EdgeSettings & {
-  readonly space: string;
-  readonly keys: AuthKeys;
-  readonly authority: FaceSource["authority"];
-  readonly ledger: LedgerStore;
-  readonly chat: Chat;
-  /** The callout user's connection in the auth account. */
-  readonly callout: Connection;
-  /** The space's current limits for a client connection. */
-  readonly connection: () => ConnectionLimits;
-  readonly isReady: () => boolean;
-};
+export type EdgeSource = EdgeSettings &
+  Pick<FaceSource, "call"> & {
+    readonly space: string;
+    readonly keys: AuthKeys;
+    readonly authority: FaceSource["authority"];
+    readonly ledger: LedgerStore;
+    readonly chat: Chat;
+    /** The callout user's connection in the auth account. */
+    readonly callout: Connection;
+    /** The space's current limits for a client connection. */
+    readonly connection: () => ConnectionLimits;
+    readonly isReady: () => boolean;
+  };
 
 export type OpenEdge = {
   /** URLs of the HTTP listeners. */
@@ -38,6 +41,9 @@ export type OpenEdge = {
   readonly ended: Promise<unknown>;
   readonly stopIntake: () => Promise<void>;
 };
+
+const resolveLogin: ResolveLogin = (options, claimed) =>
+  (claimed.profile === DELEGATED_PROFILE ? delegatedLogin : instanceLogin)(options, claimed);
 
 export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
   const { space, keys, authority, callout, connection, connects, onCallout } = source;
@@ -60,7 +66,7 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
     ...admission,
     nc: callout.nc,
     by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
-    admitInstance: (request) => admitDelegated(request, admission) ?? admitInstance(request, admission),
+    admitInstance: (request) => admitByKey(request, admission, resolveLogin),
     maxInFlight: connects,
     onEvent: onCallout,
   });

@@ -40,6 +40,7 @@ import { assertClocksAgree, loadConnectionLimits, waitForStores } from "./precon
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
 import { startDelegation } from "./delegation/commands.ts";
 import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
+import { startAuthorities } from "./managers/commands.ts";
 
 export type OpenSpaceOptions = HoldOptions & {
   readonly roles: { readonly edge: boolean; readonly plane: boolean };
@@ -113,6 +114,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
+      ...startAuthorities(scope, { ...planeDeps, authority }, keys),
       ...startDelegation(scope, {
         ...planeDeps,
         maxHandleSeconds: (options.maxHandleDays ?? DEFAULT_MAX_STURDY_DAYS) * 86_400,
@@ -135,6 +137,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       keys,
       authority,
       ledger,
+      call,
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),
       connection: limits.agent,

@@ -13,7 +13,7 @@ import { type Plan, successor } from "./plan.ts";
 import { currentRows } from "./rows.ts";
 
 /** Launch records are left out, because no spawn continues after a restore. */
-const MANAGER_KINDS: readonly string[] = ["epname", "personas"];
+const MANAGER_KINDS: readonly string[] = ["epname", "personas", "authority"];
 
 const STATE_KINDS = Object.entries(RECORD_KINDS)
   .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")

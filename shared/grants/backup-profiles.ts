@@ -21,7 +21,7 @@ const READ_BUCKETS: readonly BucketKey[] = ["channels", "members", "acl", "auth"
 const WRITTEN_BUCKETS: readonly BucketKey[] = ["channels", "members", "acl"];
 /** Key prefixes that a restore writes in the auth bucket and, below, in the records bucket. */
 const LEDGER_FAMILIES = ["gate", "stage", "actor"] as const;
-const RECORD_FAMILIES = ["uid", "lifecycle", "frontier", "epname", "personas"] as const;
+const RECORD_FAMILIES = ["uid", "lifecycle", "frontier", "epname", "personas", "authority"] as const;
 
 const inbox = (scope: HolderScope): Row =>
   sub(store, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");

@@ -6,6 +6,7 @@ import { runCallerRows } from "./run-grants.ts";
 import { agentLogRows, spawnerRows } from "./manager-grants.ts";
 import { Scope } from "../protocol/endpoint/views.ts";
 import { attachRows } from "./delegation-profiles.ts";
+import { remoteAdminRows } from "./remote-manager-grants.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
@@ -16,6 +17,7 @@ const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   [CapabilityName.Run]: [runCallerRows],
   // Decisions and access that are reserved for people.
   [CapabilityName.Approve]: [approvalRows, agentLogRows, attachRows],
+  [Scope.Supervise]: [remoteAdminRows],
   [Scope.Admin]: [attachRows],
 };
 

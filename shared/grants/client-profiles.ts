@@ -46,6 +46,7 @@ import { runOperatorRows } from "./run-grants.ts";
 import { ServingCommand } from "./serving-commands.ts";
 import { managerStatusRows } from "./manager-grants.ts";
 import { delegationOperatorRows, handleCallerRows } from "./delegation-profiles.ts";
+import { authorityOperatorRows } from "./remote-manager-grants.ts";
 
 export type { HolderScope };
 
@@ -234,6 +235,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
     ...commandRows(scope, Object.values(TraitCommand), "§13.7 sign governed traits"),
     ...managerStatusRows(scope),
+    ...authorityOperatorRows(scope),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),
   ];

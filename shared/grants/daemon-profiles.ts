@@ -49,6 +49,7 @@ import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
 import { watchRows } from "./state-profile.ts";
 import { DELEGATION_COMMANDS, delegationRecordRows } from "./delegation-profiles.ts";
+import { AUTHORITY_COMMANDS, authorityEdgeRows } from "./remote-manager-grants.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
@@ -294,6 +295,7 @@ export function authLedgerRows(scope: HolderScope): Row[] {
     pub(store, sys.ping("STATSZ"), "check that every server answered"),
     ...AUTH_FAMILIES.map((family) => pub(store, kvKey(bucket.auth, `${family}.>`), "§10 and §13.1 ledger rows")),
     ...delegationRecordRows(scope.space),
+    pub(store, kvKey(bucket.records, recordFilter("authority")), "§13.1 instance authorities"),
     ...RECORD_FAMILIES.map((family) =>
       pub(store, kvKey(bucket.records, `${family}.>`), "§13.1 reservation, head, frontier"),
     ),
@@ -331,7 +333,12 @@ export function authServerRows(scope: ServeScope): Row[] {
   const ep = endpointSubjects(scope.space);
   return [
     inbox(front, scope),
-    ...serveRows(scope, EndpointName.Auth, [...Object.values(AuthCommand), ...DELEGATION_COMMANDS, DESCRIBE]),
+    ...serveRows(scope, EndpointName.Auth, [
+      ...Object.values(AuthCommand),
+      ...DELEGATION_COMMANDS,
+      ...AUTHORITY_COMMANDS,
+      DESCRIBE,
+    ]),
     pub(front, sys.ownConnections, "§13.1 check whether a retired lifecycle is still connected"),
     sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, scope.holder), "service record"),
@@ -345,6 +352,7 @@ export function authServerRows(scope: ServeScope): Row[] {
       pub(front, ep.oneGrant(EndpointName.Delivery, command, scope.holder), "reload renewed credentials"),
     ),
     ...edgeCallRows(scope),
+    ...authorityEdgeRows(scope),
   ];
 }
 
@@ -354,6 +362,7 @@ export function authEdgeRows(scope: HolderScope): Row[] {
     inbox(front, scope),
     sub(front, endpointSubjects(scope.space).replyGrant(scope.holder), "§13.2 reply rail"),
     ...edgeCallRows(scope),
+    ...authorityEdgeRows(scope),
   ];
 }
 

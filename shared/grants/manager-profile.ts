@@ -13,6 +13,7 @@ import { executorRows } from "./journal-profiles.ts";
 import { SPAWNER_COMMANDS } from "./manager-grants.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { sessionOpenerRows } from "./delegation-profiles.ts";
+import { REMOTE_COMMANDS, authorityCheckRows } from "./remote-manager-grants.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -22,10 +23,18 @@ export function supervisorRows(scope: ServeScope): Row[] {
   return [
     inbox(front, scope),
     sub(front, ep.replyGrant(holder), "§13.2 reply rail"),
-    ...serveRows(scope, EndpointName.Manager, [...SPAWNER_COMMANDS, "logs", "attach", "peer", DESCRIBE]),
+    ...serveRows(scope, EndpointName.Manager, [
+      ...SPAWNER_COMMANDS,
+      ...REMOTE_COMMANDS,
+      "logs",
+      "attach",
+      "peer",
+      DESCRIBE,
+    ]),
     ...executorRows({ ...scope, endpoint: EndpointName.Manager }),
     ...agentIdentityRows(scope),
     ...sessionOpenerRows(scope),
+    ...authorityCheckRows(scope),
     pub(front, anyInstanceGrant(space, holder, EndpointName.Manager, "peer"), "forward to the manager of an agent"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, holder), "register this instance"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, holder), "§13.6 request approvals"),

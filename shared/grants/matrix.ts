@@ -69,6 +69,7 @@ import {
   sessionServerRows,
   sessionWriterRows,
 } from "./delegation-profiles.ts";
+import { type RemoteManagerScope, controlManagerRows, remoteManagerRows } from "./remote-manager-grants.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -149,6 +150,20 @@ export const PROFILES = {
     trusted: false,
     lifeSeconds: CredentialLifetime.Service,
     rows: serviceRows,
+  }),
+  "remote-manager": built<RemoteManagerScope>({
+    summary: "runs one owner's agents on another machine, through the space's own managers",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: HOUR,
+    rows: remoteManagerRows,
+  }),
+  "control-manager": built<RemoteManagerScope>({
+    summary: "a platform's manager, which reports its status and runs nothing",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: HOUR,
+    rows: controlManagerRows,
   }),
   probe: built<HolderScope>({
     summary: "runs the space checks and nothing else",

@@ -7,7 +7,7 @@ import { dotForm } from "../protocol/base/principals.ts";
 import type { ConnectionLimits } from "../protocol/chat/space-settings.ts";
 import { servingPrincipal } from "../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLogin } from "../protocol/ledger/login-rows.ts";
-import { mintUser } from "./jwt.ts";
+import { type MintRequest, mintUser } from "./jwt.ts";
 import type { SigningKey } from "./keys.ts";
 import { type SentinelRequest, sentinelUser } from "./sentinel.ts";
 
@@ -21,21 +21,26 @@ type Issuer = {
   readonly limits: ConnectionLimits;
 };
 
-export async function mintInstanceJwt(login: InstanceLogin, { space, limits, ...issuer }: Issuer): Promise<string> {
-  const { endpoint, instanceId, epoch, commands, inboxNonce, userKey, expires } = login;
+export function instancePermissions(
+  login: InstanceLogin,
+  space: string,
+  limits: ConnectionLimits,
+): Pick<MintRequest<"service">, "scope" | "limits" | "name"> {
+  const { endpoint, instanceId, epoch, commands, inboxNonce } = login;
   const holder = { principal: servingPrincipal(login.host.owner, instanceId), uid: instanceId };
   const subs = limits.subs === -1 ? -1 : limits.subs + commands.length * SUBSCRIPTIONS_PER_COMMAND;
-  const { jwt } = await mintUser({
-    ...issuer,
-    profile: "service",
+  return {
     scope: { space, holder, inboxNonce, endpoint, instanceId, epoch, commands },
-    account: Account.Front,
-    userKey,
-    expires,
     limits: { ...limits, subs },
     name: dotForm(holder.principal),
-  });
-  return jwt;
+  };
+}
+
+export async function mintInstanceJwt(login: InstanceLogin, { space, limits, ...issuer }: Issuer): Promise<string> {
+  const { userKey, expires } = login;
+  const permissions = instancePermissions(login, space, limits);
+  return (await mintUser({ ...issuer, ...permissions, profile: "service", account: Account.Front, userKey, expires }))
+    .jwt;
 }
 
 /**

@@ -29,3 +29,8 @@ export function staticOwner(secret: Uint8Array, text: string): string {
 export function systemOwner(secret: Uint8Array, space: string): string {
   return ownerToken(secret, "system", space);
 }
+
+/** The owner of a platform's control manager (§13.1). Its prefix `p_` keeps it apart from every user. */
+export function platformOwner(secret: Uint8Array, space: string, account: string): string {
+  return ownerToken(secret, "platform", `${space}\0${account}`).replace("u_", "p_");
+}

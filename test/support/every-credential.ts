@@ -75,6 +75,9 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
       const served = { endpoint: ECHO, commands: ["say", "stop"], epoch: EPOCH };
       return daemon(profile, { ...lab, ...served, instanceId: lab.holder.uid });
     }
+    case "remote-manager":
+    case "control-manager":
+      return daemon(profile, { ...lab, instanceId: lab.holder.uid, epoch: EPOCH });
     case "operator": {
       const credential = space.operator(SPACE);
       return [of(credential, "front", SPACE, profileRows("operator", scopeOf(credential)))];

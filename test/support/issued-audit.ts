@@ -133,8 +133,17 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
       // Attach sessions and handles all use one connection name.
       const connId =
         DELEGATED_VIEWS.has(row.view) && isUserKey(row.connId.split("_")[1] ?? "") ? "delegated" : row.connId;
-      evidence.push({ key, connId, root: `cred.${row.lifecycleUid}.${row.credentialId}` });
+      // A manager that no actor hosts has no root credential. Its own credential is named after its key.
+      const isUnhosted = row.connId.startsWith(row.lifecycleUid) && row.view?.endsWith("-manager") === true;
+      const root = isUnhosted
+        ? `epcred.manager.${row.connId.replace("_", ".")}`
+        : `cred.${row.lifecycleUid}.${row.credentialId}`;
+      evidence.push({ key, connId, root });
     });
+    await scanner.scan(
+      [`${bucket}epcred.manager.>`, `${bucket}epgate.manager.>`],
+      ({ subject }) => void keys.add(subject.slice(bucket.length)),
+    );
   } finally {
     await store.close();
   }

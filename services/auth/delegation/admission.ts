@@ -1,11 +1,6 @@
-/**
- * Admits a connection from either side of an attach session, or from a handle's holder. The client presents a sentinel
- * and signs the broker's challenge with the key that was recorded when the session was opened or the handle redeemed.
- *
- * Invariant: permissions come from the ledger at every connect, and are computed again just before the response.
- */
+/** Decides whether a side of an attach session, or a handle's holder, may connect. See `../edge/key-admission.ts`. */
 import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
-import { Account, type HolderScope } from "../../../shared/grants/row.ts";
+import type { HolderScope } from "../../../shared/grants/row.ts";
 import { requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
 import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
 import { readChain } from "../../../shared/ledger/handles/access.ts";
@@ -14,16 +9,11 @@ import { readHead } from "../../../shared/ledger/transitions.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { connId } from "../../../shared/protocol/base/principals.ts";
 import { View, type ViewClaim } from "../../../shared/protocol/endpoint/views.ts";
-import { NatkeyRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
 import { callerOf } from "../../../shared/protocol/signed/handles.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
-import type { CalloutRequest } from "../../../shared/trust/callout.ts";
-import { type MintRequest, mintUser } from "../../../shared/trust/jwt.ts";
-import { type Verdict, denialOf } from "../edge/admission.ts";
-import { denials } from "../edge/denials.ts";
-import { type Claimed, type KeyAdmissionOptions, chargeAttempt, claimedInstance } from "../edge/instance-admission.ts";
-import { DELEGATED_PROFILE } from "./dependencies.ts";
+import type { MintRequest } from "../../../shared/trust/jwt.ts";
+import type { Claimed, KeyAdmissionOptions, KeyLogin } from "../edge/key-admission.ts";
 import { authorizeChain, requireCredential } from "./parties.ts";
 
 type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
@@ -32,53 +22,10 @@ type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
   readonly view: ViewClaim;
 };
 
-/** Returns `undefined` for any other kind of connection. */
-export function admitDelegated(request: CalloutRequest, options: KeyAdmissionOptions): Promise<Verdict> | undefined {
-  const claimed = claimedInstance(request);
-  if (claimed?.profile !== DELEGATED_PROFILE) return undefined;
-  return admit(request, options, claimed).catch((cause: unknown) => ({ kind: "deny", denial: denialOf(cause), cause }));
-}
-
-async function admit(request: CalloutRequest, options: KeyAdmissionOptions, claimed: Claimed): Promise<Verdict> {
-  const { space, front, ledger, now } = options;
-  const startedAt = now();
-  const exceeded = chargeAttempt(request, options, claimed);
-  if (exceeded !== undefined) return { kind: "deny", denial: denials.limited(exceeded) };
-  const login = await requireLogin(options, claimed);
-  const { profile, scope, actor, listedAs } = login;
-  const iat = Math.floor(startedAt / 1000);
-  const exp = profile === "handle-holder" ? Math.min(login.exp, iat + MAX_BEARER_SECONDS) : login.exp;
-  const issuer = {
-    account: Account.Front,
-    accountKey: front.account,
-    signer: front.signer,
-    limits: options.connection(),
-  };
-  const { jwt } = await mintUser({ ...issuer, profile, scope, listedAs, userKey: request.userKey, expires: exp });
-  if (now() - startedAt >= options.answerMs) return { kind: "deny", denial: denials.late };
-  const evidence = {
-    v: 1,
-    space,
-    ...actor,
-    view: profile,
-    connId: connId(actor.lifecycleUid, claimed.userKey),
-    iat,
-    exp,
-  };
-  await ledger.create("auth", actorKey.natkey(request.userKey), NatkeyRow.parse(evidence));
-  const recheck = async () => {
-    try {
-      if (JSON.stringify(await requireLogin(options, claimed)) === JSON.stringify(login)) return { ok: true } as const;
-      return { ok: false, code: ErrorCode.Conflict, reason: "the permissions changed during the login" } as const;
-    } catch (error) {
-      if (!(error instanceof CotalError)) throw error;
-      return { ok: false, code: error.code, reason: error.message } as const;
-    }
-  };
-  return { kind: "allow", userJwt: jwt, principal: actor, recheck };
-}
-
-async function requireLogin(options: KeyAdmissionOptions, { instanceId: uid, userKey }: Claimed) {
+export async function delegatedLogin(
+  options: KeyAdmissionOptions,
+  { instanceId: uid, userKey }: Claimed,
+): Promise<KeyLogin> {
   const { space, ledger, authority } = options;
   const { holderPrincipal, sourceChain, exp } = await requireCredential(ledger, uid, userKey);
   const source = sourceChain.at(-1) ?? "";
@@ -88,7 +35,13 @@ async function requireLogin(options: KeyAdmissionOptions, { instanceId: uid, use
   const actor = { ...login.actor, credentialId };
   const checked = await authority.check({ ...actor, ...login.view });
   if (!checked.ok) throw new CotalError(checked.code, checked.reason);
-  return { ...login, actor, exp, listedAs: connectionNameOf(source) };
+  const { profile } = login;
+  return {
+    jwt: { profile, scope: login.scope, limits: options.connection(), listedAs: connectionNameOf(source) },
+    expires: profile === "handle-holder" ? Math.min(exp, Math.floor(options.now() / 1000) + MAX_BEARER_SECONDS) : exp,
+    principal: actor,
+    evidence: { ...actor, connId: connId(actor.lifecycleUid, userKey) },
+  };
 }
 
 /**

@@ -45,9 +45,9 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
       // One at a time, because each rewrites the manager's gate.
       return forManager(caller, caller.uid, () => openSession(deps, caller, args));
     },
-    "session-close": async ({ sessionId }, { caller }) => {
+    "session-close": async ({ sessionId, servedBy }, { caller }) => {
       await assertHoldsPlane(deps);
-      await closeSession(deps, caller, sessionId);
+      await closeSession(deps, caller, sessionId, servedBy);
       return {};
     },
     "handle-issue": async (args, { caller, from }) => {

@@ -37,6 +37,8 @@ import { disconnectHolders } from "../plane/disconnect.ts";
 import { checkManager } from "../plane/managers.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
+import { readAuthority } from "../../../shared/ledger/authority/records.ts";
+import { EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 
 type FinalState = Exclude<SessionRow["state"], "issuing" | "active">;
 
@@ -115,16 +117,27 @@ async function isServing(
   owner: string,
   { instanceId, epoch }: SessionRow["serving"],
 ): Promise<boolean> {
+  const remote = (await readAuthority(deps.ledger, instanceId))?.value;
+  if (remote !== undefined) {
+    const gate = await readRow(deps.ledger, "auth", endpointKey.gate(remote.endpoint, instanceId), EndpointGateRow);
+    return remote.owner === owner && gate?.value.state === "open" && gate.value.processEpoch === epoch;
+  }
   const found = await checkManager(deps, owner, instanceId);
   return found.ok && found.manager.epoch === epoch;
 }
 
-/** For either party or the operator. Does nothing if the session is unknown or closed. */
-export async function closeSession(deps: DelegationDeps, { principal, uid }: Caller, sessionId: string): Promise<void> {
+/** For either party or the operator. Does nothing if the session is unknown, closed, or not on the manager `servedBy`. */
+export async function closeSession(
+  deps: DelegationDeps,
+  { principal, uid }: Caller,
+  sessionId: string,
+  servedBy?: string,
+): Promise<void> {
   const entry = (await readDelegations(deps.ledger, SESSION_LIST)).find(
     ({ source }) => source === sessionKey(sessionId),
   );
   if (entry === undefined) return;
+  if (servedBy !== undefined && (await readSession(deps, entry.source))?.value.serving.instanceId !== servedBy) return;
   if (![entry.holder, ...entry.issuers].includes(uid) && !deps.isReservedOwner(principal.owner)) {
     throw denied("the session belongs to someone else", "ask the operator to close it");
   }

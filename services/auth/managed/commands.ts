@@ -23,8 +23,14 @@ import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
 import { DELEGATION_COMMANDS } from "../../../shared/grants/delegation-profiles.ts";
+import { AUTHORITY_COMMANDS } from "../../../shared/grants/remote-manager-grants.ts";
 
-const OWN_LANES = new Set([...AGENT_IDENTITY_COMMANDS, ...RUN_IDENTITY_COMMANDS, ...DELEGATION_COMMANDS]);
+const OWN_LANES = new Set([
+  ...AGENT_IDENTITY_COMMANDS,
+  ...RUN_IDENTITY_COMMANDS,
+  ...DELEGATION_COMMANDS,
+  ...AUTHORITY_COMMANDS,
+]);
 
 /** Each of these commands has its own concurrency limit, so that a burst of spawns cannot block the operator. */
 export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");

@@ -17,11 +17,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/bas
 import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
 import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
 import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import {
-  CapabilityName,
-  SERVE_CAPABILITY,
-  grantedCapabilities,
-} from "../../../shared/protocol/endpoint/capabilities.ts";
+import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
@@ -173,7 +169,7 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
 async function applyToAcl(deps: PlaneDeps, row: ActorRow): Promise<NarrowedAcl> {
   const { owner, actor, lifecycleUid: uid } = row;
   const revision = await narrowAcl(deps, row, uid);
-  const hosted = row.capabilities.includes(SERVE_CAPABILITY) ? [] : await hostedInstances(deps, uid);
+  const hosted = await hostedInstances(deps, uid, row.capabilities);
   const instances = [...hosted, ...(await delegatedConnections(deps.ledger, uid))];
   return { principal: { owner, actor }, uid, revision, instances };
 }

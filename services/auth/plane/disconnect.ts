@@ -9,6 +9,8 @@ import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.
 import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
+import { readAuthority } from "../../../shared/ledger/authority/records.ts";
+import { rulesOf } from "../../../shared/protocol/ledger/authority-rows.ts";
 
 /**
  * Closes the holders' existing connections, and throws `unavailable` unless that is confirmed. Holders may reconnect
@@ -28,14 +30,22 @@ export async function disconnectHolders(
   );
 }
 
-/** The principals of the endpoint instances that a lifecycle hosts. */
+/** The principals of the endpoint instances that a lifecycle hosts, except those that `capabilities` still allow. */
 export async function hostedInstances(
   { ledger, now }: Pick<PlaneDeps, "ledger" | "now">,
   uid: string,
+  capabilities?: readonly string[],
 ): Promise<Principal[]> {
-  return (await hostedLogins(ledger, uid, now())).map(({ host, instanceId }) =>
-    servingPrincipal(host.owner, instanceId),
+  const isAllowed = async (instanceId: string): Promise<boolean> => {
+    if (capabilities === undefined) return false;
+    const { capability } = rulesOf((await readAuthority(ledger, instanceId))?.value.family);
+    return capability === undefined || capabilities.includes(capability);
+  };
+  const logins = await hostedLogins(ledger, uid, now());
+  const found = await mapConcurrent(logins, LEDGER_CONCURRENCY, async ({ host, instanceId }) =>
+    (await isAllowed(instanceId)) ? [] : [servingPrincipal(host.owner, instanceId)],
   );
+  return found.flat();
 }
 
 /**

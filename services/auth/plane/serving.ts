@@ -9,7 +9,7 @@
  * 3. An instance's credential is recorded (step `enter`) only if it expires within the `service` profile's lifetime.
  */
 import { PROFILES } from "../../../shared/grants/matrix.ts";
-import type { ServingLedger } from "../../../shared/ledger/serving/types.ts";
+import type { ServingLedger, ServingLedgerDeps } from "../../../shared/ledger/serving/types.ts";
 import { servingLedger } from "../../../shared/ledger/serving/serving.ts";
 import { expiryBarrier } from "../../../shared/ledger/serving/barrier.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -21,8 +21,8 @@ import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const CLOCK_SKEW_SECONDS = 60;
 
-export function createServing(deps: PlaneDeps): (caller: Caller, args: ServingArgs) => Promise<ServingAnswer> {
-  const ledger = servingLedger({
+export function servingDeps(deps: PlaneDeps): ServingLedgerDeps {
+  return {
     ledger: deps.ledger,
     space: deps.space,
     accountKey: deps.frontAccount,
@@ -30,7 +30,11 @@ export function createServing(deps: PlaneDeps): (caller: Caller, args: ServingAr
     gatePage: (cursor) => deps.ledgerPage("auth", endpointKey.allGates, cursor),
     now: deps.now,
     random: deps.random,
-  });
+  };
+}
+
+export function createServing(deps: PlaneDeps): (caller: Caller, args: ServingArgs) => Promise<ServingAnswer> {
+  const ledger = servingLedger(servingDeps(deps));
   return async ({ principal: who }, args) => {
     await assertHoldsPlane(deps);
     if (!deps.isReservedOwner(who.owner) || who.actor !== EndpointName.Provisioner) {

@@ -80,7 +80,7 @@ async function createInstance(
   return { instanceId, opId, epoch: value.processEpoch };
 }
 
-async function takeOver(
+export async function takeOver(
   deps: ServingLedgerDeps,
   request: BeginRequest,
   instanceId: string,
@@ -106,6 +106,12 @@ async function takeOver(
     );
   }
   const { value } = gate;
+  if (value.authorityFamily !== request.family) {
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      `instance ${instanceId} was registered under another kind of authority`,
+    );
+  }
   const opId = instanceTakeoverId(userKey);
   if (
     credential !== undefined &&
@@ -147,9 +153,9 @@ async function takeOver(
 }
 
 /** Revokes and returns every credential of the instance up to the frozen epoch. */
-async function revokeAll(
+export async function revokeAll(
   { ledger }: ServingLedgerDeps,
-  { endpoint }: BeginRequest,
+  { endpoint }: Pick<BeginRequest, "endpoint">,
   instanceId: string,
   { value: frozen, revision }: Row<EndpointGateRow>,
 ): Promise<EndpointCredentialRow[]> {

@@ -33,6 +33,7 @@ export const readLogin = (ledger: LedgerStore, instanceId: string) =>
 /** Throws `expired` unless the key started the instance's current epoch. */
 export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   await retryOnConflict(MAX_ATTEMPTS, () => writeRows(ledger, login, admission));
+  if (login.host.uid === login.instanceId) return;
   const gate = (await readGate(ledger, login.host.uid))?.value;
   if (gate?.state !== "open") throw gateClosedError(login.host, gate);
 }

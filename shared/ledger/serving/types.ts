@@ -1,6 +1,6 @@
 /** The ledger interface for endpoint registration, and its dependencies (§13.1). */
 import type { Principal, RandomBytes } from "../../protocol/base/principals.ts";
-import type { EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.ts";
+import type { AuthorityFamily, EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLoginRow } from "../../protocol/ledger/login-rows.ts";
 import type { GatePage, HeldEndpointGates } from "./frozen-gates.ts";
 import type { LedgerStore } from "../store.ts";
@@ -33,6 +33,8 @@ export type BeginRequest = {
   readonly userKey: string;
   /** The instance to take over. Omit it to create a new one. */
   readonly instanceId?: string | undefined;
+  /** Must match the gate's, so that no family can take over another's instance. */
+  readonly family?: AuthorityFamily;
 };
 
 /** An instance whose gate stays frozen until its registration is written. */

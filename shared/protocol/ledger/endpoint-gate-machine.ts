@@ -64,5 +64,6 @@ function instanceFields(gate: EndpointGateRow) {
     nameAuthorityRevision,
     principal,
     ...(lastTakeoverOpId === undefined ? {} : { lastTakeoverOpId }),
+    ...(gate.authorityFamily === undefined ? {} : { authorityFamily: gate.authorityFamily }),
   };
 }

@@ -15,6 +15,15 @@ import { CredentialRow, GateOperation } from "./rows.ts";
 
 const count = z.int().nonnegative();
 
+/** See `authority-rows.ts`. */
+export const AuthorityFamily = z.enum([
+  "manager-service",
+  "platform-control",
+  "environment-manager",
+  "service-endpoint",
+]);
+export type AuthorityFamily = z.infer<typeof AuthorityFamily>;
+
 const gateFields = {
   generation: count,
   processEpoch: count,
@@ -25,6 +34,8 @@ const gateFields = {
   principal: z.string().refine((text) => parseDotForm(text) !== undefined),
   /** The takeover that opened this epoch. */
   lastTakeoverOpId: z.string().optional(),
+  /** Set for good if the instance registers under an instance authority. */
+  authorityFamily: AuthorityFamily.optional(),
 } as const;
 
 export const EndpointGateRow = z.union([

@@ -14,7 +14,7 @@ export const InstanceLogin = z.strictObject({
   inboxNonce: z.string(),
   /** Unix seconds. */
   expires: z.int().positive(),
-  /** The actor that registered the instance. */
+  /** The actor that registered the instance, or the instance itself if its authority needs no host. */
   host: LifecycleRef,
 });
 export type InstanceLogin = z.infer<typeof InstanceLogin>;
@@ -29,8 +29,9 @@ export const InstanceLoginRow = InstanceLogin.extend({
 });
 export type InstanceLoginRow = z.infer<typeof InstanceLoginRow>;
 
-/** Keys in the auth bucket. The `hosted` rows are an index and have no content. */
+/** Keys in the auth bucket. The `hosted` and `owned` rows are indexes and have no content. */
 export const loginKey = {
   instance: (instanceId: string) => `eplogin.instance.${instanceId}`,
   hosted: (hostUid: string, instanceId: string) => `eplogin.host.${hostUid}.${instanceId}`,
+  owned: (family: string, owner: string, instanceId: string) => `eplogin.owner.${family}.${owner}.${instanceId}`,
 } as const;

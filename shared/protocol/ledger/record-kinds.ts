@@ -78,6 +78,8 @@ export const RECORD_KINDS = Object.freeze({
   handle: { tokens: ["keyId", "id"], ...permanent, spec: "ledger", status: "ledger", reader: "daemon" },
   /** The handles that one lifecycle has issued or redeemed, or the space's open sessions. */
   delegations: { tokens: ["id"], ...permanent, writer: "ledger", reader: "daemon" },
+  /** Allows one instance to register from a machine that has no key of the space. */
+  authority: { tokens: ["instanceId"], ...permanent, writer: "ledger", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */

@@ -22,6 +22,8 @@ export type SessionOpenArgs = z.infer<typeof SessionOpenArgs>;
 export const SessionOpenAnswer = z.object({ holder: z.string(), serving: z.string() });
 export type SessionOpenAnswer = z.infer<typeof SessionOpenAnswer>;
 
+const SessionCloseArgs = z.strictObject({ sessionId: SessionId, servedBy: SessionGrant.shape.instanceId.optional() });
+
 export const IssueArgs = z.strictObject({
   to: HandleHolder.shape.id,
   grants: Handle.shape.grants,
@@ -58,7 +60,7 @@ export const DELEGATION_CLUSTER = defineCluster({
   commands: [
     { name: "session-signer", ...write, input: z.strictObject({ publicKey: userKey }), output: Anchor },
     { name: "session-open", ...write, input: SessionOpenArgs, output: SessionOpenAnswer },
-    { name: "session-close", ...write, input: z.strictObject({ sessionId: SessionId }), output: Empty },
+    { name: "session-close", ...write, input: SessionCloseArgs, output: Empty },
     { name: "handle-issue", ...write, input: IssueArgs, output: IssueAnswer },
     { name: "handle-redeem", ...write, input: z.strictObject({ handle, userKey }), output: RedeemAnswer },
     { name: "handle-revoke", ...write, input: RevokeArgs, output: Empty },

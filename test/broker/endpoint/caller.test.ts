@@ -34,6 +34,7 @@ import { failure } from "../../support/refusal.ts";
 import { ANCHOR_CLUSTER } from "../../../shared/protocol/signed/anchor-contract.ts";
 import { TRAIT_CLUSTER } from "../../../shared/protocol/signed/trait-contract.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
+import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-contract.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -140,7 +141,7 @@ describe("requests", () => {
     expect(auth.received[0]?.request.op).toMatchObject(builtinDigests("auth", "actor-list") ?? { none: true });
     await auth.stop();
     addBuiltinEndpoint("provisioner", ANCHOR_CLUSTER, TRAIT_CLUSTER, HANDLE_CHECK_CLUSTER);
-    addBuiltinEndpoint("auth", DELEGATION_CLUSTER);
+    addBuiltinEndpoint("auth", DELEGATION_CLUSTER, AUTHORITY_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

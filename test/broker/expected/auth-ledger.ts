@@ -25,7 +25,7 @@ export function authLedger(who: Who): Expected[] {
         ...read.flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`)),
         ...FAMILIES.flatMap((family) => pub(`$KV.cotal_auth_${s}.${family}.>`)),
         ...pub(`$KV.cotal_auth_${s}.plane`),
-        ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*"].flatMap((key) =>
+        ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*", "authority.*"].flatMap((key) =>
           pub(`$KV.cotal_records_${s}.${key}`),
         ),
         ...["uid", "lifecycle", "frontier"].flatMap((family) => pub(`$KV.cotal_records_${s}.${family}.>`)),

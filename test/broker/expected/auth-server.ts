@@ -46,10 +46,16 @@ const COMMANDS = [
   "handle-redeem",
   "handle-revoke",
   "handle-list",
+  "manager-register",
+  "manager-check",
+  "platform-assign",
+  "platform-register",
+  "environment-admit",
+  "authority-revoke",
   "describe",
 ];
 /** Commands forwarded to the plane holder. */
-const ASKED = ["enrol", "chat-open"];
+const ASKED = ["enrol", "chat-open", "manager-register"];
 
 export function authServer(who: Who): Expected[] {
   const { space: s, stranger } = who;

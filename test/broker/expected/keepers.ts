@@ -79,7 +79,11 @@ export function spaceRestorer(who: Who): Expected[] {
           ),
         ),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
-        ...pub(...["uid", "lifecycle", "frontier", "epname", "personas"].map((family) => kv("records", `${family}.>`))),
+        ...pub(
+          ...["uid", "lifecycle", "frontier", "epname", "personas", "authority"].map((family) =>
+            kv("records", `${family}.>`),
+          ),
+        ),
       ],
       deny: [],
       mustNot: [

@@ -157,6 +157,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
       "agent",
       "channel-purger",
       "channel-writer",
+      "control-manager",
       "deployer",
       "dm-reader",
       "handle-holder",
@@ -165,6 +166,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
       "operator",
       "probe",
       "purger",
+      "remote-manager",
       "service",
       "session-caller",
       "session-server",
@@ -338,7 +340,12 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
     [
       "operator",
       [
-        "pub cotal.main.ep.one.manager.status.<me>.*",
+        ...["status", "remote-list", "remote-remove"].map(
+          (command) => `pub cotal.main.ep.one.manager.${command}.<me>.*`,
+        ),
+        ...["platform-assign", "platform-register", "environment-admit", "authority-revoke"].map(
+          (command) => `pub cotal.main.ep.one.auth.${command}.<me>.*`,
+        ),
         ...["run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
           (command) => `pub cotal.main.ep.one.workflow.${command}.<me>.*`,
         ),
@@ -622,7 +629,7 @@ describe("the daemons' profiles", () => {
           (family) => `pub $KV.cotal_auth_main.${family}.>`,
         ),
         "pub $KV.cotal_auth_main.plane",
-        ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*"].map(
+        ...["signer.*.spec", "handle.*.*.spec", "handle.*.*.status", "delegations.*", "authority.*"].map(
           (key) => `pub $KV.cotal_records_main.${key}`,
         ),
         ...ISSUED,

@@ -212,6 +212,7 @@ describe("the kinds of records", () => {
       "trait endpoint.id state-writer daemon false",
       "handle keyId.id ledger/ledger daemon false",
       "delegations id ledger daemon false",
+      "authority instanceId ledger daemon false",
       "lifecycle owner.actor ledger daemon false",
       "uid uid ledger daemon false",
       "frontier uid ledger daemon false",

@@ -1,0 +1,111 @@
+/** Serves the commands for instance authorities, and finishes revoking those that have expired or were interrupted. */
+import { pollInterval } from "../../../shared/async/timings.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { revokeAuthority } from "../../../shared/ledger/authority/operations.ts";
+import { readLogin } from "../../../shared/ledger/serving/login.ts";
+import { instanceReplacedError } from "../../../shared/ledger/serving/keys.ts";
+import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/protocol/remote/authority-contract.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { nowSeconds } from "../../../shared/service/identity.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
+import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
+import { platformOwner } from "../../../shared/trust/owner.ts";
+import { requireInstance } from "../edge/instance-admission.ts";
+import type { AuthKeys } from "../keys.ts";
+import { restrictTo } from "../managed/commands.ts";
+import { denied } from "../managed/delegator.ts";
+import type { Authority } from "../plane/authority-type.ts";
+import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
+import { servingDeps } from "../plane/serving.ts";
+import { admitEnvironment, bindAgent } from "./environments.ts";
+import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
+
+type CheckDeps = PlaneDeps & { readonly authority: Pick<Authority, "check"> };
+
+const SWEEP_MS = pollInterval(15_000);
+
+export function startAuthorities(scope: SpaceScope, plane: CheckDeps, keys: AuthKeys): HandlerTable {
+  const { space, log } = scope;
+  const deps: RegistrationDeps = {
+    ...plane,
+    platformOwner: platformOwner(keys.ownerSecret, space, plane.frontAccount),
+    sentinel: (login) =>
+      instanceSentinel(space, login, { account: keys.file.auth, signer: keys.authSigner, nowSeconds: nowSeconds() }),
+  };
+  const [forEdge, forManager] = [restrictTo(deps, EndpointName.Auth), restrictTo(deps, EndpointName.Manager)];
+  const forOperator = async <T>({ principal }: Caller, run: () => Promise<T>): Promise<T> => {
+    if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
+    return assertHoldsPlane(deps).then(run);
+  };
+  void sweepUntilStopped(scope, deps);
+  return handlersOf(AUTHORITY_CLUSTER, {
+    "manager-register": async (args, { caller }) => {
+      const key = `${args.owner} ${args.family === "manager-service" ? args.installation : args.environmentId}`;
+      const registration = await forEdge(caller, key, () => registerManager(deps, args));
+      const { instanceId, owner, epoch } = registration;
+      if (args.request.kind === "activate") log.info("A remote manager has registered", { instanceId, owner, epoch });
+      return registration;
+    },
+    "manager-check": (args, { caller }) => forManager(caller, args.instanceId, () => checkRemoteManager(plane, args)),
+    "environment-admit": (args, { caller }) =>
+      forOperator(caller, async () => ({ instanceId: (await admitEnvironment(deps, args)).instanceId })),
+    "platform-assign": ({ predecessor }, { caller }) => forOperator(caller, () => assignPlatform(deps, predecessor)),
+    "platform-register": (args, { caller }) => forOperator(caller, () => registerPlatform(deps, args)),
+    "authority-revoke": async ({ instanceId }, { caller, from }) => {
+      await forOperator(caller, () => revokeInstanceAuthority(deps, instanceId));
+      log.info("Revoked an instance authority", { instanceId, by: from });
+      return {};
+    },
+  });
+}
+
+export const revokeInstanceAuthority = (deps: PlaneDeps, instanceId: string): Promise<void> =>
+  deps.lifecycleQueue(instanceId, () => revokeAuthority(servingDeps(deps), instanceId));
+
+/** Throws unless this process of the manager could log in now. */
+export async function checkRemoteManager(
+  deps: CheckDeps,
+  { instanceId, epoch, enrols }: CheckArgs,
+): Promise<AuthorityRow> {
+  const login = (await readLogin(deps.ledger, instanceId))?.value;
+  const isCurrent = login?.endpoint === EndpointName.Manager && login.epoch === epoch;
+  const found = isCurrent ? (await requireInstance(deps, login)).record : undefined;
+  if (found === undefined) throw instanceReplacedError(EndpointName.Manager, instanceId);
+  if (enrols !== undefined) await bindAgent(deps, found, enrols);
+  return found.value;
+}
+
+/** Returns a function that makes one pass. Each pass reads only the rows that have changed. */
+export function authoritySweep(deps: PlaneDeps): () => Promise<void> {
+  const unrevoked = new Map<string, AuthorityRow>();
+  let next: number | undefined;
+  return async () => {
+    for (let hasMore = true; hasMore;) {
+      const page = await deps.ledgerPage("records", recordFilter("authority"), next);
+      for (const { key, seq, value } of page.rows) {
+        const row = AuthorityRow.safeParse(value).data;
+        if (row === undefined || row.state === "revoked") unrevoked.delete(key);
+        else unrevoked.set(key, row);
+        next = seq + 1;
+      }
+      hasMore = page.cursor !== undefined;
+    }
+    const due = [...unrevoked.values()].filter((row) => !isInForce(row, deps.now()));
+    await Promise.all(due.map(({ instanceId }) => revokeInstanceAuthority(deps, instanceId)));
+  };
+}
+
+async function sweepUntilStopped(scope: SpaceScope, deps: PlaneDeps): Promise<void> {
+  const [stopping, sweep] = [stopSignal(scope), authoritySweep(deps)];
+  while (!stopping.aborted) {
+    try {
+      if (deps.holdsPlane()) await sweep();
+    } catch (err) {
+      if (!stopping.aborted) scope.log.warn("Could not finish revoking an instance authority; retrying later", { err });
+    }
+    await pause(SWEEP_MS, stopping);
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Admits environments: machines or containers that run one manager with one agent, for a limited time (§13.1).
+ *
+ * Invariant: an environment has one bootstrap secret, one manager secret and one agent, ever. The first of each is
+ * stored by compare-and-set.
+ */
+import {
+  type AuthorityRef,
+  authorityInstanceId,
+  bindAuthority,
+  readAuthority,
+  requireAuthority,
+} from "../../../shared/ledger/authority/records.ts";
+import type { Row } from "../../../shared/ledger/store.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { type AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/protocol/remote/authority-contract.ts";
+import { denied } from "../managed/delegator.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+import { excessPermission, normalisePermissions } from "../plane/envelope.ts";
+
+const family = "environment-manager";
+const BOOTSTRAP_SECONDS = 300;
+const NEXT = "create a new environment";
+
+const refOf = (owner: string, environmentId: string): AuthorityRef => ({
+  family,
+  owner,
+  instanceId: authorityInstanceId(family, owner, environmentId),
+});
+
+async function update(
+  { ledger }: PlaneDeps,
+  { value, revision }: Row<AuthorityRow>,
+  change: Partial<AuthorityRow>,
+): Promise<void> {
+  await ledger.cas("records", authorityKey(value.instanceId), { ...value, ...change }, revision);
+}
+
+export async function admitEnvironment(deps: PlaneDeps, args: AdmitArgs): Promise<AuthorityRef> {
+  const { owner, environmentId: name, expires, bootstrapDigest: digest } = args;
+  const now = Math.floor(deps.now() / 1000);
+  if (deps.isReservedOwner(owner))
+    throw badRequest(`${owner} is not a user's owner token`, "use the one that cotal whoami shows");
+  if (expires <= now) throw badRequest("the environment's expiry is in the past");
+  const ref = refOf(owner, name);
+  const agent = { actor: args.agent.actor, ...normalisePermissions(args.agent) };
+  const found = await bindAuthority(deps, { ...ref, endpoint: EndpointName.Manager, name, expires, agent });
+  const { bootstrap } = found.value;
+  if (digest === undefined || digest === bootstrap?.digest) return ref;
+  if (bootstrap !== undefined) throw notExecuted(ErrorCode.Conflict, `${name} already has a bootstrap file`, NEXT);
+  await update(deps, found, { bootstrap: { digest, expires: now + BOOTSTRAP_SECONDS } });
+  return ref;
+}
+
+export async function proveEnvironment(
+  deps: PlaneDeps,
+  args: Extract<RegisterArgs, { family: typeof family }>,
+): Promise<AuthorityRef> {
+  const { owner, environmentId, bootstrapDigest, managerDigest } = args;
+  const ref = refOf(owner, environmentId);
+  const bootstrap = (await readAuthority(deps.ledger, ref.instanceId))?.value.bootstrap;
+  if (bootstrap?.digest !== bootstrapDigest)
+    throw notExecuted(ErrorCode.Unauthenticated, "invalid environment or secret", NEXT);
+  const found = await requireAuthority(deps, ref);
+  if (found.value.managerDigest === managerDigest) return ref;
+  if (found.value.managerDigest !== undefined)
+    throw notExecuted(ErrorCode.Conflict, "another manager has used the bootstrap file", NEXT);
+  if (bootstrap.expires * 1000 <= deps.now()) throw denied("the bootstrap file has expired", NEXT);
+  await update(deps, found, { managerDigest });
+  return ref;
+}
+
+/** Throws unless this is the environment's one agent. Other authorities name no agent, and pass. */
+export async function bindAgent(
+  deps: PlaneDeps,
+  found: Row<AuthorityRow>,
+  enrols: NonNullable<CheckArgs["enrols"]>,
+): Promise<void> {
+  const { name, agent, agentDigest } = found.value;
+  if (agent === undefined) return;
+  const excess = enrols.actor === agent.actor ? excessPermission(agent, enrols) : `it is not named ${agent.actor}`;
+  if (excess !== undefined) throw denied(`the environment ${name} may not run this agent: ${excess}`, NEXT);
+  if (agentDigest === undefined) return update(deps, found, { agentDigest: enrols.secretDigest });
+  if (agentDigest !== enrols.secretDigest) throw denied(`the environment ${name} has already run its agent`, NEXT);
+}

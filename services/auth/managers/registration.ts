@@ -1,0 +1,98 @@
+/**
+ * Authenticates the registration of each family of manager, and runs its step (§13.6).
+ *
+ * Invariant: the proof alone determines the family and the owner, and so the instance. No proof can reach an instance
+ * of another family.
+ */
+import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
+import {
+  type AuthorityRef,
+  authorityInstanceId,
+  bindAuthority,
+  readAuthority,
+  requireAuthority,
+} from "../../../shared/ledger/authority/records.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { Scope } from "../../../shared/protocol/endpoint/views.ts";
+import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
+import type {
+  Assignment,
+  PlatformArgs,
+  RegisterArgs,
+  Registration,
+  RegistrationStep,
+} from "../../../shared/protocol/remote/authority-contract.ts";
+import { denied, requireDelegator } from "../managed/delegator.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+import { servingDeps } from "../plane/serving.ts";
+import { proveEnvironment } from "./environments.ts";
+
+export type RegistrationDeps = PlaneDeps & {
+  readonly platformOwner: string;
+  readonly sentinel: (login: InstanceLogin) => string;
+};
+
+const endpoint = EndpointName.Manager;
+
+export async function registerManager(deps: RegistrationDeps, args: RegisterArgs): Promise<Registration> {
+  if (args.family === "environment-manager") return runStep(deps, await proveEnvironment(deps, args), args.request);
+  const { family, owner, actor, installation, name, request } = args;
+  const { value: grant } = await requireDelegator(deps.ledger, { owner, actor }, Scope.Supervise);
+  if (grant.kind !== "interactive") throw denied("only a person may run a manager", "sign in: cotal login");
+  const ref = { family, owner, instanceId: authorityInstanceId(family, owner, installation) };
+  if (request.kind === "prepare")
+    await deps.lifecycleQueue(owner, () => bindAuthority(deps, { ...ref, endpoint, name }));
+  else if ((await readAuthority(deps.ledger, ref.instanceId)) === undefined) {
+    throw notExecuted(ErrorCode.Expired, "this manager is not registered", "prepare again");
+  }
+  return runStep(deps, ref, request, { owner, actor, uid: grant.lifecycleUid });
+}
+
+function platformRef({ platformOwner: owner }: RegistrationDeps, revision: number): AuthorityRef {
+  const family = "platform-control";
+  return { family, owner, instanceId: authorityInstanceId(family, owner, String(revision)) };
+}
+
+/** Returns the current assignment. If the last one is revoked, creates the next. */
+export async function assignPlatform(deps: RegistrationDeps, predecessor: string | undefined): Promise<Assignment> {
+  for (let assignmentRevision = 1; ; assignmentRevision += 1) {
+    const ref = platformRef(deps, assignmentRevision);
+    const found = (await readAuthority(deps.ledger, ref.instanceId))?.value;
+    if (found?.state === "revoked") continue;
+    if (found !== undefined && predecessor === undefined) await requireAuthority(deps, ref);
+    else await bindAuthority(deps, { ...ref, endpoint, name: "platform", ...(predecessor && { predecessor }) });
+    return { accountPublicKey: deps.frontAccount, instanceId: ref.instanceId, assignmentRevision };
+  }
+}
+
+export async function registerPlatform(deps: RegistrationDeps, args: PlatformArgs): Promise<Registration> {
+  const ref = platformRef(deps, args.assignmentRevision);
+  if (args.accountPublicKey === deps.frontAccount && args.instanceId === ref.instanceId)
+    return runStep(deps, ref, args.request);
+  throw denied("the request does not match the platform's assignment", "start the control manager again");
+}
+
+function runStep(
+  deps: RegistrationDeps,
+  ref: AuthorityRef,
+  step: RegistrationStep,
+  host?: InstanceLogin["host"],
+): Promise<Registration> {
+  const { instanceId, owner } = ref;
+  const ledger = servingDeps(deps);
+  return deps.lifecycleQueue(instanceId, async () => {
+    if (!("userKey" in step)) {
+      throw notExecuted(ErrorCode.Unimplemented, `${step.kind} is not implemented`, "see docs/reference/protocol.md");
+    }
+    if (step.kind === "prepare") return { instanceId, owner, epoch: (await stageInstance(ledger, ref, step)).epoch };
+    if (step.kind === "activate") await activateInstance(ledger, ref, step);
+    const login = await renewInstance(ledger, ref, {
+      ...step,
+      inboxNonce: step.userKey,
+      commands: [],
+      ...(host && { host }),
+    });
+    return { instanceId, owner, epoch: step.epoch, sentinel: deps.sentinel(login) };
+  });
+}

@@ -1,0 +1,200 @@
+/**
+ * Stages, activates, renews and revokes the instance of an authority, for every family (§13.1, §13.6). The caller
+ * authenticates the request, and runs one operation per instance at a time.
+ *
+ * Invariants
+ * 1. Every operation but revocation first checks the authority's family, owner and state.
+ * 2. The process's public key identifies a registration, so each operation can be repeated after a crash.
+ * 3. A revocation marks the authority before it freezes the gate. A credential that is recorded in between cannot log
+ *    in, and is revoked with the others.
+ */
+import { retryOnConflict } from "../../broker/errors.ts";
+import { PROFILES } from "../../grants/matrix.ts";
+import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
+import { dotForm } from "../../protocol/base/principals.ts";
+import { AUTHORITIES, type AuthorityRow, authorityKey } from "../../protocol/ledger/authority-rows.ts";
+import { stepEndpointGate } from "../../protocol/ledger/endpoint-gate-machine.ts";
+import {
+  EndpointGateRow,
+  ServiceStatus,
+  ServingStage,
+  endpointKey,
+  servingPrincipal,
+} from "../../protocol/ledger/endpoint-rows.ts";
+import type { InstanceLogin } from "../../protocol/ledger/login-rows.ts";
+import { recordServeCredential } from "../serving/credential.ts";
+import { openInstanceGate, revokeAll, takeOver } from "../serving/gate.ts";
+import { instanceActivationId, instanceReplacedError, instanceTakeoverId } from "../serving/keys.ts";
+import { recordLogin } from "../serving/login.ts";
+import type { PendingRegistration, ServingLedgerDeps } from "../serving/types.ts";
+import { type Row, createOrRead, readRow } from "../store.ts";
+import { type AuthorityRef, readAuthority, requireAuthority } from "./records.ts";
+
+type Deps = ServingLedgerDeps;
+type Process = { readonly userKey: string };
+
+/** `host` is required exactly if the family is hosted. `expires` can only shorten the profile's lifetime. */
+export type RenewRequest = Pick<InstanceLogin, "userKey" | "epoch" | "inboxNonce" | "commands"> &
+  Partial<Pick<InstanceLogin, "host" | "expires">>;
+
+const MAX_ATTEMPTS = 8;
+
+const readGate = ({ ledger }: Deps, endpoint: string, instanceId: string): Promise<Row<EndpointGateRow> | undefined> =>
+  readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow);
+
+/** Freezes the gate for a new process, and shuts out the previous one. It issues nothing. */
+export async function stageInstance(deps: Deps, ref: AuthorityRef, { userKey }: Process): Promise<PendingRegistration> {
+  const { value: authority } = await requireAuthority(deps, ref);
+  const { family, endpoint, owner, instanceId } = authority;
+  await assertPredecessorStopped(deps, authority);
+  if ((await readGate(deps, endpoint, instanceId)) === undefined) {
+    const opId = instanceActivationId(userKey);
+    await recordStage(deps, authority, opId);
+    await createGate(deps, authority, opId);
+  }
+  const request = { family, endpoint, owner, userKey };
+  const pending = await retryOnConflict(MAX_ATTEMPTS, () => takeOver(calloutOnly(deps), request, instanceId));
+  // The epoch makes this row specific to one pass of the barrier.
+  if (pending.epoch > 1) await recordStage(deps, authority, `${pending.opId}-${pending.epoch}`);
+  return pending;
+}
+
+async function recordStage(
+  { ledger }: Deps,
+  { endpoint, owner, instanceId }: AuthorityRow,
+  opId: string,
+): Promise<void> {
+  const { value } = await createOrRead(ledger, "auth", endpointKey.stage(opId), ServingStage, {
+    v: 1,
+    opId,
+    endpoint,
+    owner,
+    instanceId,
+  });
+  if (value.instanceId === instanceId) return;
+  throw notExecuted(ErrorCode.Conflict, "this key was registered for another instance", "generate a new key");
+}
+
+/** Opens the gate at the epoch that `stageInstance` returned. `renewInstance` then issues the first credential. */
+export async function activateInstance(
+  deps: Deps,
+  ref: AuthorityRef,
+  {
+    userKey,
+    epoch,
+    registrationRevision = 0,
+  }: Process & { readonly epoch: number; readonly registrationRevision?: number },
+): Promise<void> {
+  const { value: authority } = await requireAuthority(deps, ref);
+  const { endpoint, instanceId } = authority;
+  await assertPredecessorStopped(deps, authority);
+  const opId = (epoch === 1 ? instanceActivationId : instanceTakeoverId)(userKey);
+  // Staging can fail after it has frozen the gate, while the previous process is still connected.
+  const staged = await readRow(
+    deps.ledger,
+    "auth",
+    endpointKey.stage(epoch === 1 ? opId : `${opId}-${epoch}`),
+    ServingStage,
+  );
+  if (staged?.value.instanceId !== instanceId) {
+    throw notExecuted(ErrorCode.FailedPrecondition, "this registration has not been prepared", "prepare it first");
+  }
+  await retryOnConflict(MAX_ATTEMPTS, () =>
+    openInstanceGate(deps, { endpoint, instanceId, opId, epoch, registrationRevision }),
+  );
+}
+
+/** Records or extends the current process's credential. Sign the result with `instanceSentinel`. */
+export async function renewInstance(deps: Deps, ref: AuthorityRef, request: RenewRequest): Promise<InstanceLogin> {
+  const {
+    family,
+    endpoint,
+    owner,
+    instanceId,
+    expires: lastExpiry = Infinity,
+  } = (await requireAuthority(deps, ref)).value;
+  const { profile, isHosted } = AUTHORITIES[family];
+  const host = isHosted ? request.host : { ...servingPrincipal(owner, instanceId), uid: instanceId };
+  if (host?.owner !== owner) throw notExecuted(ErrorCode.PermissionDenied, "only its owner may host this instance");
+  const { userKey, epoch, inboxNonce, commands } = request;
+  const expires = Math.min(
+    request.expires ?? Infinity,
+    lastExpiry,
+    Math.floor(deps.now() / 1000) + PROFILES[profile].lifeSeconds,
+  );
+  const login = { endpoint, instanceId, epoch, commands, userKey, inboxNonce, expires, host };
+  await recordLogin(deps.ledger, login, "callout");
+  const wrote = { row: false };
+  await retryOnConflict(MAX_ATTEMPTS, () => recordServeCredential(deps, { ...login, owner }, wrote));
+  return login;
+}
+
+/** Denies the instance's logins at once, and throws until its connections are confirmed closed. */
+export function revokeAuthority(deps: Deps, instanceId: string): Promise<void> {
+  return retryOnConflict(MAX_ATTEMPTS, async () => {
+    const found = await readAuthority(deps.ledger, instanceId);
+    if (found === undefined) throw notExecuted(ErrorCode.NotFound, `there is no instance ${instanceId}`);
+    const { value: authority } = found;
+    if (authority.state === "revoked") return;
+    const mark = (state: AuthorityRow["state"], revision: number): Promise<number> =>
+      deps.ledger.cas("records", authorityKey(instanceId), { ...authority, state }, revision);
+    const revision = authority.state === "active" ? await mark("revoking", found.revision) : found.revision;
+    await retireGate(deps, authority);
+    await mark("revoked", revision);
+  });
+}
+
+async function retireGate(deps: Deps, authority: AuthorityRow): Promise<void> {
+  const { endpoint, owner, instanceId } = authority;
+  const op = { opId: `retire-${instanceId}`, kind: "retirement" } as const;
+  // An instance that never registered gets a gate too, so that a registration in progress cannot create one.
+  let gate = (await readGate(deps, endpoint, instanceId)) ?? (await createGate(deps, authority, op.opId));
+  const step = async (change: Parameters<typeof stepEndpointGate>[1]): Promise<void> => {
+    const move = stepEndpointGate(gate.value, change);
+    if (move.kind === "refused") throw instanceReplacedError(endpoint, instanceId);
+    if (move.kind === "done") return;
+    const revision = await deps.ledger.cas("auth", endpointKey.gate(endpoint, instanceId), move.row, gate.revision);
+    gate = { value: move.row, revision };
+  };
+  const { value: before } = gate;
+  if (before.state === "retired") return;
+  if (before.state === "frozen" && before.op.kind === "takeover") {
+    await step({ ...before, to: "open", opId: before.op.opId, processEpoch: before.processEpoch + 1 });
+  }
+  await step({ to: "frozen", op });
+  const revoked = await revokeAll(deps, authority, instanceId, gate);
+  await calloutOnly(deps).barrier(servingPrincipal(owner, instanceId), revoked);
+  await step({ to: "retired", op });
+}
+
+/** These credentials always pass through the auth callout, so the barrier need not wait for them to expire. */
+function calloutOnly(deps: Deps): Deps {
+  return { ...deps, barrier: async (holder, revoked) => (revoked.length === 0 ? undefined : deps.barrier(holder, [])) };
+}
+
+function createGate({ ledger }: Deps, authority: AuthorityRow, opId: string): Promise<Row<EndpointGateRow>> {
+  const { family, endpoint, owner, instanceId } = authority;
+  return createOrRead(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow, {
+    state: "frozen",
+    generation: 0,
+    processEpoch: 1,
+    registrationRevision: 0,
+    nameAuthorityRevision: 0,
+    principal: dotForm(servingPrincipal(owner, instanceId)),
+    authorityFamily: family,
+    op: { opId, kind: "activation" },
+  });
+}
+
+/** Only reads the predecessor's rows. Its own owner must stop it. */
+async function assertPredecessorStopped(deps: Deps, { endpoint, predecessor }: AuthorityRow): Promise<void> {
+  if (predecessor === undefined) return;
+  const gate = await readGate(deps, endpoint, predecessor);
+  const status = await readRow(deps.ledger, "records", endpointKey.status(endpoint, predecessor), ServiceStatus);
+  if ((gate?.value.state ?? "retired") === "retired" && (status?.value.state ?? "stopped") === "stopped") return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `the predecessor ${predecessor} is still registered`,
+    "stop or remove it first",
+  );
+}

@@ -1,0 +1,302 @@
+/** Instance authorities on an in-memory ledger: crashes at every write, and the separation of families and owners. */
+import { describe, expect, test } from "vitest";
+import { requireInstance } from "../../../services/auth/edge/instance-admission.ts";
+import {
+  authoritySweep,
+  checkRemoteManager,
+  revokeInstanceAuthority,
+} from "../../../services/auth/managers/commands.ts";
+import { admitEnvironment } from "../../../services/auth/managers/environments.ts";
+import {
+  type RegistrationDeps,
+  assignPlatform,
+  registerManager,
+  registerPlatform,
+} from "../../../services/auth/managers/registration.ts";
+import { createAuthority } from "../../../services/auth/plane/authority.ts";
+import { servingDeps } from "../../../services/auth/plane/serving.ts";
+import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
+import { authorityInstanceId, bindAuthority } from "../../../shared/ledger/authority/records.ts";
+import { servingLedger } from "../../../shared/ledger/serving/serving.ts";
+import { AuthorityFamily } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { InstanceLoginRow } from "../../../shared/protocol/ledger/login-rows.ts";
+import {
+  PlatformArgs,
+  type Registration,
+  type RegistrationStep,
+  UNIMPLEMENTED_STEPS,
+} from "../../../shared/protocol/remote/authority-contract.ts";
+import { platformOwner } from "../../../shared/trust/owner.ts";
+import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
+import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, STRANGER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+
+const key = (letter: string): string => `U${letter.repeat(55)}`;
+const digest = (digit: number): string => String(digit).repeat(64);
+const DENIED = { code: "permission-denied" };
+const USER = { owner: OWNER, actor: "cli" };
+const LAPTOP = { family: "manager-service", ...USER, installation: "i".repeat(26), name: "laptop" } as const;
+const AGENT = { actor: "worker", allowSubscribe: ["general"], allowPublish: [], capabilities: [] };
+const BOX = { owner: OWNER, environmentId: "box", bootstrapDigest: digest(1) };
+const ADMISSION = { ...BOX, expires: NOW_MS / 1000 + 900, agent: AGENT };
+const GUEST = { family: "environment-manager", ...BOX, managerDigest: digest(2) } as const;
+const PREPARE = { kind: "prepare", userKey: key("A") } as const;
+const ECHO = "com.example.echo";
+
+async function rig(capabilities = ["supervise"]) {
+  const ledger = memoryLedger();
+  const clock = { now: NOW_MS };
+  const disconnected: string[] = [];
+  const depsOn = (death?: Death): RegistrationDeps => ({
+    ...memoryPlaneDeps(ledger.store(death), {
+      now: () => clock.now,
+      evictAndVerify: async ({ actor }) => (disconnected.push(actor), { kind: "none" }),
+      endConnections: async ({ actor }) => disconnected.push(actor) > 0,
+    }),
+    platformOwner: platformOwner(new Uint8Array(32), "main", "account"),
+    sentinel: ({ expires }) => String(expires),
+  });
+  const deps = { ...depsOn(), authority: createAuthority(depsOn()) };
+  for (const owner of [OWNER, STRANGER]) {
+    await deps.authority.grant({ ...USER, owner, ...EVERYTHING, name: "cli", kind: "interactive", capabilities });
+    await deps.authority.enrol({ ...USER, owner }, SIGN_IN);
+  }
+  const loginOf = (instanceId: string) => InstanceLoginRow.parse(ledger.row("auth", `eplogin.instance.${instanceId}`));
+  const rows = (family: string): unknown[] =>
+    ledger
+      .keys("auth")
+      .filter((name) => name.startsWith(family))
+      .map((name) => ledger.row("auth", name));
+  return { ledger, clock, disconnected, deps, depsOn, loginOf, rows };
+}
+
+const SEND: Record<AuthorityFamily, (deps: RegistrationDeps, request: RegistrationStep) => Promise<Registration>> = {
+  "manager-service": (deps, request) => registerManager(deps, { ...LAPTOP, request }),
+  "platform-control": async (deps, request) =>
+    registerPlatform(deps, { ...(await assignPlatform(deps, undefined)), request }),
+  "environment-manager": (deps, request) =>
+    admitEnvironment(deps, ADMISSION).then(() => registerManager(deps, { ...GUEST, request })),
+  "service-endpoint": async (deps, request) => {
+    const [ledger, family] = [servingDeps(deps), "service-endpoint"] as const;
+    const ref = { family, owner: OWNER, instanceId: authorityInstanceId(family, OWNER, ECHO) };
+    await bindAuthority(deps, { ...ref, endpoint: ECHO, name: "echo" });
+    if (!("epoch" in request)) return { ...ref, ...(await stageInstance(ledger, ref, { ...PREPARE, ...request })) };
+    if (request.kind === "activate") await activateInstance(ledger, ref, request);
+    const host = { ...USER, uid: (await createAuthority(deps).enrol(USER, SIGN_IN)).uid };
+    return { ...ref, ...(await renewInstance(ledger, ref, { ...request, host, commands: ["say"], inboxNonce: "n" })) };
+  },
+};
+
+async function register(family: AuthorityFamily, deps: RegistrationDeps, userKey = key("A")): Promise<Registration> {
+  const { epoch, sentinel } = await SEND[family](deps, { kind: "prepare", userKey });
+  expect(sentinel).toBeUndefined();
+  await SEND[family](deps, { kind: "activate", userKey, epoch });
+  return SEND[family](deps, { kind: "renew", userKey, epoch });
+}
+
+/** Runs `attempt` with a crash before and after each write, until it reports that none happened. */
+async function forEachCrash(attempt: (death: Death) => Promise<boolean>): Promise<number> {
+  let at = 1;
+  while ((await attempt({ at, when: "before" })) && (await attempt({ at, when: "after" }))) at += 1;
+  return at - 1;
+}
+
+const crashes = (work: Promise<unknown>): Promise<boolean> =>
+  work.then(
+    () => false,
+    (thrown: unknown) => thrown instanceof SimulatedCrash || Promise.reject(thrown as Error),
+  );
+
+describe.each(AuthorityFamily.options)("%s", (family) => {
+  test.each([
+    ["a first registration", "the same process", false, "B"],
+    ["a first registration", "a new process", false, "C"],
+    ["a restart", "the same process", true, "B"],
+    ["a restart", "a new process", true, "C"],
+  ])("W136R.01 W136R.02 W131M.04 after a crash at any write of %s, %s registers", async (_, __, isRestart, next) => {
+    const writes = await forEachCrash(async (death) => {
+      const { deps, depsOn, loginOf, rows, disconnected } = await rig();
+      if (isRestart) await register(family, deps);
+      const crashed = await crashes(register(family, depsOn(death), key("B")));
+      const { instanceId, epoch } = await register(family, deps, key(next));
+      await requireInstance(deps, loginOf(instanceId));
+      expect(rows("epgate")).toMatchObject([{ state: "open", processEpoch: epoch, authorityFamily: family }]);
+      expect(rows("epcred").filter((row) => Reflect.get(Object(row), "state") === "active")).toMatchObject([
+        { credentialId: key(next) },
+      ]);
+      expect(!isRestart || disconnected.includes(`svc_${instanceId}`)).toBe(true);
+      return crashed;
+    });
+    expect(writes).toBeGreaterThan(6);
+  });
+
+  test.each(["preparing", "running", "restarting"])(
+    "W131M.15 the sweep finishes a revocation while %s, after a crash at any write",
+    async (phase) => {
+      const writes = await forEachCrash(async (death) => {
+        const { deps, depsOn, ledger, rows } = await rig();
+        const { instanceId, owner } = await SEND[family](deps, PREPARE);
+        if (phase !== "preparing") await register(family, deps);
+        if (phase === "restarting") await SEND[family](deps, { ...PREPARE, userKey: key("B") });
+        const crashed = await crashes(revokeInstanceAuthority(depsOn(death), instanceId));
+        // Nothing was stored and the caller got no reply, so it asks again.
+        if (death.at === 1 && death.when === "before") await revokeInstanceAuthority(deps, instanceId);
+        await expect(stageInstance(servingDeps(deps), { family, owner, instanceId }, PREPARE)).rejects.toMatchObject(
+          DENIED,
+        );
+        await authoritySweep(deps)();
+        expect(ledger.row("records", `authority.${instanceId}`)).toMatchObject({ state: "revoked" });
+        expect(rows("epgate")).toMatchObject([{ state: "retired", authorityFamily: family }]);
+        expect(rows("epcred")).toMatchObject(phase === "preparing" ? [] : [{ state: "revoked" }]);
+        return crashed;
+      });
+      expect(writes).toBeGreaterThan(3);
+    },
+  );
+
+  test("W131M.13 W131M.16 W136R.06 every other family and owner is refused before any write", async () => {
+    const { deps, ledger, loginOf } = await rig();
+    const { instanceId, owner } = await register(family, deps);
+    const others = AuthorityFamily.options
+      .filter((other) => other !== family)
+      .map((other) => ({ family: other, owner }));
+    const before = ledger.writes.length;
+    for (const proof of [...others, { family, owner: STRANGER }]) {
+      for (const operation of [stageInstance, activateInstance, renewInstance]) {
+        await expect(operation(servingDeps(deps), { ...proof, instanceId }, loginOf(instanceId))).rejects.toMatchObject(
+          DENIED,
+        );
+      }
+    }
+    expect(ledger.writes).toHaveLength(before);
+  });
+
+  test("W136R.07 a replaced process can neither renew nor log in, and its successor cannot skip the disconnection", async () => {
+    const { deps, loginOf } = await rig();
+    const login = loginOf((await register(family, deps)).instanceId);
+    const stuck: RegistrationDeps = { ...deps, evictAndVerify: async () => ({ kind: "some", count: 1 }) };
+    await expect(register(family, stuck, key("B"))).rejects.toThrow("still connected");
+    await expect(SEND[family](deps, { kind: "activate", userKey: key("B"), epoch: 2 })).rejects.toThrow(
+      "not been prepared",
+    );
+    await register(family, deps, key("B"));
+    for (const epoch of [1, 2]) {
+      await expect(SEND[family](deps, { kind: "renew", userKey: key("A"), epoch })).rejects.toMatchObject({
+        code: "expired",
+      });
+    }
+    await expect(requireInstance(deps, login)).rejects.toMatchObject({ code: "expired" });
+  });
+});
+
+test("an ordinary registration cannot take over an instance that has an authority", async () => {
+  const { deps } = await rig();
+  const { instanceId } = await register("service-endpoint", deps);
+  const [ordinary, name] = [servingLedger(servingDeps(deps)), { endpoint: ECHO, owner: OWNER }];
+  await ordinary.assign({ ...name, by: USER });
+  await expect(ordinary.begin({ ...name, instanceId, userKey: key("B") })).rejects.toMatchObject(DENIED);
+});
+
+describe("a person's manager", () => {
+  test("W131M.01 needs supervise, which spawn and admin do not imply", async () => {
+    const { deps } = await rig(["admin", "serve", "spawn"]);
+    await expect(register("manager-service", deps)).rejects.toThrow("lacks the capability supervise");
+  });
+
+  test("W136R.03 is disconnected, and cannot renew, once its user loses supervise", async () => {
+    const { deps, disconnected } = await rig(["serve", "spawn", "supervise"]);
+    const manager = await register("manager-service", deps);
+    await deps.authority.narrow(USER, { capabilities: ["serve", "supervise"] });
+    expect(disconnected).toEqual(["cli"]);
+    await deps.authority.narrow(USER, { capabilities: ["serve"] });
+    expect(disconnected).toContain(`svc_${manager.instanceId}`);
+    await expect(checkRemoteManager(deps, manager)).rejects.toMatchObject(DENIED);
+    await expect(SEND["manager-service"](deps, { ...PREPARE, kind: "renew", epoch: 1 })).rejects.toMatchObject(DENIED);
+  });
+
+  test("has its own instance id even with another owner's installation id, and counts against a limit", async () => {
+    const { deps } = await rig();
+    const prepare = (letter: string, owner = OWNER, userKey = key(letter.toUpperCase())) =>
+      registerManager(deps, { ...LAPTOP, owner, installation: letter.repeat(26), request: { ...PREPARE, userKey } });
+    const { instanceId } = await prepare("a");
+    await Promise.all(Array.from("bcdefghijklmnop", (letter) => prepare(letter)));
+    await expect(prepare("q")).rejects.toThrow("at most 16");
+    expect((await prepare("a", STRANGER, key("Z"))).instanceId).not.toBe(instanceId);
+    await revokeInstanceAuthority(deps, instanceId);
+    await prepare("q");
+  });
+});
+
+describe("a platform's manager", () => {
+  test("W131M.11 W136R.05 must match the current assignment, and takes no ID token", async () => {
+    const { deps } = await rig();
+    const args = { ...(await assignPlatform(deps, undefined)), request: PREPARE };
+    const { instanceId } = await register("manager-service", deps, key("B"));
+    for (const wrong of [{ instanceId }, { assignmentRevision: 2 }, { accountPublicKey: "other" }]) {
+      await expect(registerPlatform(deps, { ...args, ...wrong })).rejects.toMatchObject(DENIED);
+    }
+    const variants = [args, { ...args, idToken: "x" }, { ...args, request: { kind: "mint" } }];
+    expect(variants.map((variant) => PlatformArgs.safeParse(variant).success)).toEqual([true, false, false]);
+    expect((await registerPlatform(deps, args)).owner).toMatch(/^p_[a-z2-7]{26}$/);
+    await revokeInstanceAuthority(deps, args.instanceId);
+    expect(await assignPlatform(deps, undefined)).toMatchObject({ assignmentRevision: 2 });
+    await expect(registerPlatform(deps, args)).rejects.toMatchObject(DENIED);
+  });
+
+  test("W131M.12 waits for its predecessor without changing it", async () => {
+    const { deps, ledger } = await rig();
+    const { instanceId } = await register("manager-service", deps, key("B"));
+    await assignPlatform(deps, instanceId);
+    const before = ledger.writes.length;
+    await expect(register("platform-control", deps)).rejects.toMatchObject({ code: "failed-precondition" });
+    expect(ledger.writes).toHaveLength(before);
+    await revokeInstanceAuthority(deps, instanceId);
+    await register("platform-control", deps);
+  });
+});
+
+describe("an environment's manager", () => {
+  test("W136R.08 W136R.09 the first manager to use the bootstrap secret wins, within five minutes", async () => {
+    const { deps, clock } = await rig();
+    await admitEnvironment(deps, { ...ADMISSION, environmentId: "late" });
+    const prepared = await SEND["environment-manager"](deps, PREPARE);
+    const prepare = (change: object) => registerManager(deps, { ...GUEST, ...change, request: PREPARE });
+    await expect(prepare({ managerDigest: digest(3) })).rejects.toMatchObject({ code: "conflict" });
+    await expect(prepare({ bootstrapDigest: digest(3) })).rejects.toMatchObject({ code: "unauthenticated" });
+    await expect(admitEnvironment(deps, { ...ADMISSION, bootstrapDigest: digest(3) })).rejects.toMatchObject({
+      code: "conflict",
+    });
+    clock.now += 300_000;
+    expect(await prepare({})).toEqual(prepared);
+    await expect(prepare({ environmentId: "late" })).rejects.toThrow("bootstrap file has expired");
+  });
+
+  test("W131M.14 runs one named agent within its ceiling, and ends at its expiry", async () => {
+    const { deps, clock, rows } = await rig();
+    const manager = await register("environment-manager", deps);
+    expect(manager.sentinel).toBe(String(ADMISSION.expires));
+    await expect(admitEnvironment(deps, { ...ADMISSION, expires: ADMISSION.expires + 1 })).rejects.toMatchObject({
+      code: "conflict",
+    });
+    const enrol = (change: object) =>
+      checkRemoteManager(deps, { ...manager, enrols: { ...AGENT, secretDigest: digest(4), ...change } });
+    await enrol({});
+    for (const change of [{ actor: "other" }, { allowPublish: ["general"] }, { secretDigest: digest(5) }]) {
+      await expect(enrol(change)).rejects.toMatchObject(DENIED);
+    }
+    await enrol({});
+    clock.now = ADMISSION.expires * 1000;
+    await expect(enrol({})).rejects.toMatchObject(DENIED);
+    await authoritySweep(deps)();
+    expect(rows("epgate")).toMatchObject([{ state: "retired" }]);
+  });
+
+  test("W131M.09 W136R.11 requests that Cotal does not implement write nothing", async () => {
+    const { deps, ledger } = await rig();
+    await register("environment-manager", deps);
+    const before = ledger.writes.length;
+    for (const kind of UNIMPLEMENTED_STEPS) {
+      await expect(SEND["environment-manager"](deps, { kind })).rejects.toMatchObject({ code: "unimplemented" });
+    }
+    expect(ledger.writes).toHaveLength(before);
+  });
+});
