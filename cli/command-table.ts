@@ -195,6 +195,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/goal.ts")).registerGoal,
     },
     {
+      name: "pool",
+      summary: "Show the depth, age and leases of work pools",
+      load: async () => (await import("./commands/pool.ts")).registerPool,
+    },
+    {
       name: "receipt",
       summary: "Print or verify a signed receipt",
       load: async () => (await import("./commands/receipt.ts")).registerReceipt,

@@ -434,6 +434,20 @@ tests:
               summary: Submissions in main are not being decided
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalPoolStalled
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_pool_oldest_item_seconds{space="main"}', values: "3700+15x30" }
+      - { series: 'cotal_provisioner_pool_oldest_item_seconds{space="lab"}', values: "60x30" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalPoolStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A pool item in main has been unfinished for over an hour
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalLoopRestarts
     interval: 15s
     input_series:

@@ -182,6 +182,13 @@ groups:
         annotations:
           summary: "Submissions in {{ $labels.space }} are not being decided"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalPoolStalled
+        expr: max by (space) (cotal_provisioner_pool_oldest_item_seconds) > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A pool item in {{ $labels.space }} has been unfinished for over an hour"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalLoopRestarts
         expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
         labels: { severity: warning }

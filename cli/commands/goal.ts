@@ -134,9 +134,18 @@ async function follow(out: Output, goal: Goal): Promise<Exit> {
   return hasSucceeded ? Exit.Done : Exit.Refused;
 }
 
-function waitingText({ id, endpoint, state, prompt, checkpoint, decidedAt, goalId }: GoalStatus): string | undefined {
-  if (state === "accepted" && goalId !== undefined && Date.now() - decidedAt > QUEUED_NOTICE_MS) {
-    return `Waiting for a free instance of ${endpoint}.`;
+function waitingText({
+  id,
+  endpoint,
+  state,
+  prompt,
+  checkpoint,
+  decidedAt,
+  goalId,
+  attempt,
+}: GoalStatus): string | undefined {
+  if (state === "accepted" && (goalId ?? attempt) !== undefined && Date.now() - decidedAt > QUEUED_NOTICE_MS) {
+    return `Waiting for a free ${goalId === undefined ? "worker" : "instance"} of ${endpoint}.`;
   }
   if (state === "cancelling") return "Cancelling.";
   if (state !== "waiting" || prompt === undefined) return undefined;

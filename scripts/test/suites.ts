@@ -24,7 +24,7 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 const SLOW = [
   "test/broker/auth/handles.test.ts",
   "test/e2e/attach.test.ts",
-  "test/e2e/cli-goals.test.ts",
+  "test/e2e/cli-{goals,pool}.test.ts",
   "test/broker/bench/*.test.ts",
   "test/broker/broker/store-upgrade.test.ts",
   "test/broker/client/evictions.test.ts",

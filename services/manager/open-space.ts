@@ -48,6 +48,8 @@ import type { Telemetry } from "./telemetry.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { sessionGrants } from "./attach/grants.ts";
 import { attachOperation } from "./attach/sessions.ts";
+import { activateOnDemand } from "./host/activator.ts";
+import { readPools } from "../../shared/client/goals/pools.ts";
 
 const SAMPLE_MS = pollInterval(5000);
 const REPAIR_MS = pollInterval(40_000);
@@ -150,6 +152,7 @@ function startHosting(
     context.checkpoints.close();
     return agents.close(scope.signal.aborted ? "stop" : "keep");
   });
+  void activateOnDemand(context, agents, () => readPools(callOn(rail)));
   void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing.fleet));
   void repeat(context, SAMPLE_MS, () => {
     telemetry.sample(

@@ -25,6 +25,8 @@ import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./commands/anchors.ts";
 import { traitHandlers } from "./serving/traits.ts";
 import { handleCheckHandlers } from "./commands/handle-check.ts";
+import type { Journal } from "./journal/context.ts";
+import { poolHandlers } from "./pools/inspect.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
 
@@ -41,7 +43,11 @@ export function provisionerLane(command: string): string {
 
 export async function serveProvisioner(
   scope: SpaceScope,
-  instance: ServiceInstance & { readonly operatorFront: Connection; readonly stateStore: Connection },
+  instance: ServiceInstance & {
+    readonly operatorFront: Connection;
+    readonly stateStore: Connection;
+    readonly journal: Journal;
+  },
   context: SpaceContext,
   hooks: RecordWriterHooks & { readonly timers?: TimerHooks },
 ): Promise<void> {
@@ -58,6 +64,7 @@ export async function serveProvisioner(
       ...provisionerHandlers(context, instanceId),
       ...handleCheckHandlers(context),
       ...traitHandlers(context, instance.stateStore.nc),
+      ...poolHandlers(instance.journal),
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },

@@ -94,12 +94,12 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   };
   const stateStore = await connect("state", await credential("state-writer", identity.store, {}));
   const instance = { me, incarnation, front, operatorFront, stateStore };
-  serveJournal(scope, context, incarnation, options.journal, {
+  const journal = serveJournal(scope, context, incarnation, options.journal, {
     front: await connect("goals", await credential("canonicalizer", identity.front, incarnation)),
     store: await connect("journal", await credential("canonicalizer", identity.store, incarnation)),
     stateStore,
   });
-  await serveProvisioner(scope, instance, context, options);
+  await serveProvisioner(scope, { ...instance, journal }, context, options);
   return { summary: { ...summarise(instance), created } };
 }
 
@@ -122,10 +122,14 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     daemon: (name) => principal(OPEN_OWNER, name),
   };
   const { front } = instance;
-  serveJournal(scope, context, instance.incarnation, options.journal, { front, store: front, stateStore: front });
+  const journal = serveJournal(scope, context, instance.incarnation, options.journal, {
+    front,
+    store: front,
+    stateStore: front,
+  });
   await serveProvisioner(
     scope,
-    { ...instance, operatorFront: instance.front, stateStore: instance.front },
+    { ...instance, operatorFront: instance.front, stateStore: instance.front, journal },
     context,
     options,
   );

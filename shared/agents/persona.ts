@@ -87,6 +87,8 @@ export const PersonaFields = z
     acceptFrom: listOf(Text),
     /** In milliseconds after parsing. */
     turnTimeout: Duration,
+    /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
+    stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),
     maxTokensPerDay: wholeNumber(1),
     /** `restartWindow` is in milliseconds after parsing. */

@@ -16,6 +16,8 @@ import {
   readEffect,
   readResult,
   writeStatusRow,
+  type FactReader,
+  readFact,
 } from "../broker/journal/facts.ts";
 import { streamState } from "../broker/streams/ensure.ts";
 import { ErrorCode } from "../protocol/base/errors.ts";
@@ -29,24 +31,28 @@ import {
   effectSubject,
   parseDecisionSubject,
   resultSubject,
+  type SubmissionRef,
 } from "../protocol/journal/subjects.ts";
 import { type Manifest, damagedBackup } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { inParallel } from "./parallel.ts";
 import { type Plan, successor } from "./plan.ts";
+import { itemKey, poolOfRoute, poolSubjects } from "../protocol/pool/subjects.ts";
+import { WorkFact } from "../protocol/pool/records.ts";
 
 export const GOALS = "goals.jsonl";
 
 /**
- * One submission. `subject` is where its decision is stored. An action ends with `result`, other commands with
- * `effect`.
+ * One submission. `subject` is where its decision is stored. An action ends with `result`, a pool item with
+ * `work`, and any other command with `effect`.
  */
 const GoalLine = z.object({
   subject: z.string(),
   decision: DecisionFact,
   result: ResultFact.optional(),
   effect: EffectFact.optional(),
+  work: WorkFact.optional(),
 });
 type GoalLine = z.infer<typeof GoalLine>;
 
@@ -63,14 +69,20 @@ export async function* goalLines(store: NatsConnection, space: string): AsyncGen
     const ref = parseDecisionSubject(entry.subject);
     if (ref === undefined) continue;
     const decision = parseEntry(DecisionFact, entry);
-    const goalId = decision.decision === "accepted" ? decision.request.goalId : undefined;
-    const end = await retryWhileLeaderless(async () =>
-      goalId === undefined
-        ? { effect: await readEffect({ store, space }, ref) }
-        : { result: await readResult({ store, space }, { ...ref, goalId }) },
-    );
+    const end = await retryWhileLeaderless(() => readEnd({ store, space }, ref, decision));
     yield { subject: entry.subject, decision, ...end };
   }
+}
+
+const workSubject = (space: string, ref: SubmissionRef, pool: string): string =>
+  poolSubjects(space, { ...ref, pool }).result(itemKey(ref));
+
+async function readEnd(facts: FactReader, ref: SubmissionRef, decision: DecisionFact): Promise<Partial<GoalLine>> {
+  if (decision.decision === "rejected") return {};
+  const [{ goalId }, pool] = [decision.request, poolOfRoute(decision.route)];
+  if (pool !== undefined) return { work: await readFact(facts, workSubject(facts.space, ref, pool), WorkFact) };
+  if (goalId === undefined) return { effect: await readEffect(facts, ref) };
+  return { result: await readResult(facts, { ...ref, goalId }) };
 }
 
 export async function restoreGoals(facts: FactWriter, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
@@ -85,7 +97,7 @@ export async function restoreGoals(facts: FactWriter, folder: string, manifest: 
 async function restoreGoal(
   facts: FactWriter,
   plan: Plan,
-  { subject, decision, result, effect }: GoalLine,
+  { subject, decision, result, effect, work }: GoalLine,
 ): Promise<unknown> {
   const { space } = facts;
   const saved = parseDecisionSubject(subject);
@@ -100,6 +112,17 @@ async function restoreGoal(
   const fingerprint = fingerprintOf({ ...ref, command: request.op.command, target: authz && { mode: authz } }, request);
   await createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller, fingerprint });
   const stamp = { v: 1, id, fingerprint, sourceSeq, ts: Date.now() } as const;
+  const pool = poolOfRoute(decision.route);
+  if (pool !== undefined) {
+    const open = {
+      ...stamp,
+      acceptedAt: decision.ts,
+      fencingToken: 0,
+      state: "uncertain",
+      error: INTERRUPTED,
+    } as const;
+    return createFact(facts, workSubject(space, ref, pool), WorkFact, { ...(work ?? open), fingerprint });
+  }
   if (request.goalId === undefined) {
     const end = effect ?? ({ ...stamp, outcome: "ran", error: INTERRUPTED } as const);
     return createFact(facts, effectSubject(space, ref), EffectFact, { ...end, caller, fingerprint });

@@ -180,7 +180,9 @@ async function registerAndServe(
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
 
   let current = await open();
-  void executor?.attach(current.connection.nc);
+  const attached = executor?.attach(current.connection.nc);
+  // Attaching creates the queues of pools, which must exist even if this instance stops at once.
+  if ([...contract.commands.values()].some(({ document }) => document.pool !== undefined)) await attached;
   current.report(status("ready"));
   let finish: (cause: CotalError | undefined) => void = () => undefined;
   const closed = new Promise<CotalError | undefined>((resolve) => {

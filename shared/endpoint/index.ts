@@ -13,6 +13,8 @@ export { UncertainOutcome } from "../protocol/journal/goal.ts";
 export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";
 export { type GuardDecision, defineGuard, governedTraits, guardedBy, priced } from "./governed/declare.ts";
 export type { ArgumentLimits, GuardRequest } from "../protocol/signed/guards.ts";
+export { definePool, registerVirtualEndpoint } from "./pools/declare.ts";
+export { type WorkFunction, type WorkItem, type Worker, type WorkerOptions, startWorker } from "./pools/worker.ts";
 export type { Emit } from "./events.ts";
 export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";
 /** The zod that this package uses. Schemas built with it match the types above, whichever zod the application has. */

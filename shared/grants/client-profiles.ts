@@ -41,12 +41,14 @@ import {
   ProvisionerCommand,
   ReadCommand,
   SERVE_COMMANDS,
+  POOLS_COMMAND,
 } from "./commands.ts";
 import { runOperatorRows } from "./run-grants.ts";
 import { ServingCommand } from "./serving-commands.ts";
 import { managerStatusRows } from "./manager-grants.ts";
 import { delegationOperatorRows, handleCallerRows } from "./delegation-profiles.ts";
 import { authorityOperatorRows } from "./remote-manager-grants.ts";
+import { workerRows } from "./pool-grants.ts";
 
 export type { HolderScope };
 
@@ -157,6 +159,7 @@ export function agentRows(scope: AgentScope): Row[] {
     ...scope.commands.flatMap((granted) => capabilityRows(scope, granted)),
     ...(scope.serves ? commandRows(scope, SERVE_COMMANDS, "register own endpoints") : []),
     ...builtinCapabilityRows(scope, scope.capabilities ?? []),
+    ...workerRows(scope, scope.capabilities ?? []),
   ];
 }
 
@@ -236,6 +239,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...commandRows(scope, Object.values(TraitCommand), "§13.7 sign governed traits"),
     ...managerStatusRows(scope),
     ...authorityOperatorRows(scope),
+    ...commandRows(scope, [POOLS_COMMAND], "inspect work pools"),
     ...commandRows(scope, OPERATOR_DELIVERY_COMMANDS, "§8 pending messages and member groups", EndpointName.Delivery),
     ...livenessRows(scope),
   ];

@@ -159,6 +159,9 @@ export const MEMBER_READS: readonly ReadCommand[] = [
   ReadCommand.Watch,
 ];
 
+/** The provisioner command that lists work pools. */
+export const POOLS_COMMAND = "pools";
+
 /** The operator cannot read message history. */
 export const OPERATOR_READS: readonly ReadCommand[] = [
   ReadCommand.Channels,

@@ -42,6 +42,7 @@ import {
   ProvisionerCommand,
   ReadCommand,
   RELOAD_COMMANDS,
+  POOLS_COMMAND,
 } from "./commands.ts";
 import type { HolderScope } from "./client-profiles.ts";
 import { executorRows, obligationDrainRows } from "./journal-profiles.ts";
@@ -150,6 +151,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ...Object.values(StateCommand),
       ...Object.values(AnchorCommand),
       ...Object.values(TraitCommand),
+      POOLS_COMMAND,
       HANDLE_CHECK,
       DESCRIBE,
     ]),
@@ -169,7 +171,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       pub(store, jsApi.consumerList(stream), "count unacknowledged messages for space checks"),
       pub(store, jsApi.consumerReset(stream, "*"), "rewind consumers after a stream rollback"),
     ]),
-    ...[names.epj, names.epf].flatMap((stream) =>
+    ...[names.epj, names.epf, names.epw].flatMap((stream) =>
       [jsApi.consumerList(stream), jsApi.consumerInfo(stream, "*"), jsApi.consumerReset(stream, "*")].map((subject) =>
         pub(store, subject, "rewind consumers after a stream rollback"),
       ),

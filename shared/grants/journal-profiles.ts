@@ -7,6 +7,7 @@ import * as journal from "../protocol/journal/subjects.ts";
 import { recordFilter } from "../protocol/ledger/record-kinds.ts";
 import { ReadCommand } from "./commands.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
+import { poolOwnerRows } from "./pool-grants.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -73,6 +74,7 @@ export function canonicalizerRows(
       pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "§13.4 durables per endpoint"),
       pub(store, jsApi.consumerInfo(stream, "*"), "verify consumer configuration"),
     ]),
+    ...poolOwnerRows(space),
     pub(store, jsApi.consumerList(epj), "find endpoints that take submissions"),
     pub(store, jsApi.next(epj, "*"), "§13.4 consume submissions"),
     pub(store, jsAck.stream(epj), "§13.4 consume submissions"),
@@ -104,7 +106,7 @@ export function goalBackupRows(space: string): Row[] {
 }
 
 export function goalRestoreRows(space: string): Row[] {
-  const facts = (["dec", "goal", "eff"] as const).map((family) => journal.factFilter(space, family));
+  const facts = (["dec", "goal", "wrk", "eff"] as const).map((family) => journal.factFilter(space, family));
   const status = kvKey(spaceNames(space).bucket.records, recordFilter("goal", "status"));
   return [...facts, status].map((subject) => pub(store, subject, "restore decisions and results"));
 }

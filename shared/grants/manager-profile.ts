@@ -6,7 +6,7 @@ import { LIVE_QUEUE, Plane, spaceSubjects } from "../protocol/base/subjects.ts";
 import { DESCRIBE, EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { anyInstanceGrant } from "../protocol/endpoint/rail-grants.ts";
 import { recordFilter } from "../protocol/ledger/record-kinds.ts";
-import { ProvisionerCommand } from "./commands.ts";
+import { ProvisionerCommand, POOLS_COMMAND } from "./commands.ts";
 import { type ServeScope, inbox, serveRows } from "./daemon-profiles.ts";
 import { agentIdentityRows } from "./identity-grants.ts";
 import { executorRows } from "./journal-profiles.ts";
@@ -38,6 +38,7 @@ export function supervisorRows(scope: ServeScope): Row[] {
     pub(front, anyInstanceGrant(space, holder, EndpointName.Manager, "peer"), "forward to the manager of an agent"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, holder), "register this instance"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, holder), "§13.6 request approvals"),
+    pub(front, ep.oneGrant(EndpointName.Provisioner, POOLS_COMMAND, holder), "start workers on demand"),
     sub(front, kvAll(bucket.presence), "§13.6 see that an SDK program has started"),
     queueSub(front, subjects.liveServe(Plane.Manager), LIVE_QUEUE(Plane.Manager), "§6.1 liveness, serve filter"),
     pub(front, subjects.liveServeReply(Plane.Manager), "§6.1 liveness, answers"),

@@ -2,7 +2,7 @@
  * Pairs each command of a contract with its handler, and validates the table before serving starts.
  *
  * Invariants
- * 1. Every command has a handler, and every handler has a command.
+ * 1. Every command except a pool has a handler, and every handler has a command.
  * 2. A command with a governed trait (a guard or a price) is served only by a handler that enforces it.
  * 3. A command that targets another actor requires `checkTarget` (§13.1).
  */
@@ -41,7 +41,10 @@ export function servedCommands(
   if (extraHandler !== undefined) throw unservable(`the handler ${extraHandler} has no matching command`);
   return new Map(
     [...contract.commands].map(([name, compiled]) => {
-      const handle = Object.hasOwn(handlers, name) ? handlers[name] : undefined;
+      const given = Object.hasOwn(handlers, name) ? handlers[name] : undefined;
+      const isPool = compiled.document.pool !== undefined;
+      if (isPool && given !== undefined) throw unservable(`${name} is a pool, so pass its handler to startWorker`);
+      const handle = isPool ? () => Promise.reject(unservable(`only workers run the items of ${name}`)) : given;
       if (handle === undefined) throw unservable(`the command ${name} has no handler`);
       checkServable(compiled, handle, checksTargets);
       return [name, { compiled, contract: contractOf(compiled), handle }];

@@ -68,9 +68,9 @@ export type Guard = (command: string, args: unknown, call: CallContext) => Promi
 /** Throw a `CotalError` to fail the request. The caller receives its `outcome`, or `unknown` if it has none. */
 export type Handler = (args: never, call: CallContext) => Promise<unknown>;
 
-/** One handler per command of a cluster. Each takes parsed arguments and returns a JSON-serializable result. */
+/** One handler per command, except for pools. Each takes parsed arguments and returns a JSON-serializable result. */
 export type Handlers<C extends ClusterDeclaration> = {
-  readonly [N in CommandName<C>]: (
+  readonly [N in CommandName<C> as Command<C, N> extends { readonly pool: object } ? never : N]: (
     args: Args<C, N>,
     call: Command<C, N> extends { readonly class: "journal" } ? ActionContext : CallContext,
   ) => Promise<Result<C, N>>;

@@ -5,8 +5,10 @@ import { formatPath, jsonLoss } from "../protocol/base/exact-json.ts";
 import type { CompiledCommand } from "../protocol/contract/contract.ts";
 import { type Parsed, parseIncoming, parseOutgoing } from "./user-schema/values.ts";
 
+type Command = Pick<CompiledCommand, "declaration" | "isUserDefined">;
+
 /** Returns the arguments to pass to the handler. */
-export async function parseArgs(command: CompiledCommand, args: unknown): Promise<unknown> {
+export async function parseArgs(command: Command, args: unknown): Promise<unknown> {
   const { input } = command.declaration;
   return command.isUserDefined && input ? argsOf(await parseIncoming(input, args)) : readArgs(input, args);
 }
@@ -28,7 +30,7 @@ function argsOf({ data, error }: Parsed): unknown {
  * Returns the result to send. An error names the invalid field but does not reveal its value. A built-in command keeps
  * undeclared fields, because its schemas cannot change without breaking older clients.
  */
-export async function parseResult({ declaration, isUserDefined }: CompiledCommand, data: unknown): Promise<unknown> {
+export async function parseResult({ declaration, isUserDefined }: Command, data: unknown): Promise<unknown> {
   const { output } = declaration;
   if (output === undefined) {
     if (data !== undefined && data !== null) throw invalidResult("data: the command declares no output");

@@ -18,6 +18,7 @@ import { manager } from "./manager.ts";
 import { serving } from "./serving.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflow } from "./workflow/workflow.ts";
+import { pool } from "./pool/pool.ts";
 
 const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   live,
@@ -25,6 +26,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   callout,
   call,
   actions,
+  pool,
   fanout,
   ends,
   load,

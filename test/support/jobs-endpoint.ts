@@ -117,6 +117,9 @@ export const NO_JOURNAL_HOOKS = {
   onQuarantine: ignore,
   onFinished: ignore,
   onBacklog: ignore,
+  onItemFinished: ignore,
+  onLeaseExpired: ignore,
+  onPools: ignore,
   onFault: ignore,
 };
 

@@ -56,6 +56,8 @@ const AgentRecord = z.object({
   approvals: z.array(z.string()),
   /** A requested restart that has not happened yet. */
   restart: z.object({ fresh: z.boolean() }).optional(),
+  /** `on` while a pool worker is stopped for lack of work, and `ending` until it has been started again. */
+  standby: z.enum(["on", "ending"]).optional(),
   /** Once set, the agent is only ever cleaned up. */
   end: End.optional(),
 });

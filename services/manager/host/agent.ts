@@ -32,7 +32,7 @@ export class Agent {
   /** The runner, if the agent can take commands now. */
   get readyRunner(): Runner | undefined {
     const { process, record } = this;
-    const isStopping = record.end !== undefined || record.restart !== undefined;
+    const isStopping = record.end !== undefined || record.restart !== undefined || record.standby === "on";
     return process?.isReady === true && process.exit === undefined && !isStopping ? process.runner : undefined;
   }
 
@@ -83,7 +83,9 @@ export class Agent {
       uid: uids.at(-1),
       state: this.#state(),
       detail:
-        this.problem ?? (end === undefined ? (status.reason ?? status.warning ?? status.failure?.message) : undefined),
+        this.problem ??
+        (this.record.standby === "on" ? "stopped until its pools have work" : undefined) ??
+        (end === undefined ? (status.reason ?? status.warning ?? status.failure?.message) : undefined),
       persona: goal.args.persona,
       personaVersion,
       agent: persona.agent ?? "default",
@@ -106,6 +108,7 @@ export class Agent {
 
   #state(): AgentState {
     if (this.record.end !== undefined) return "stopping";
+    if (this.record.standby === "on") return "idle";
     const state = this.readyRunner?.status().state;
     if (state !== undefined && state !== "stopped") return state;
     return this.record.hasBeenReady ? "restarting" : "starting";

@@ -72,6 +72,7 @@ async function run(agent: Agent): Promise<void> {
   const lifecycleUid = await confirmIdentity(agent);
   if (lifecycleUid === undefined)
     return agent.end({ ...BY_MANAGER, state: "stopped", reason: "its identity was revoked" });
+  if (agent.record.standby === "on") return standBy(agent);
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
   await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
@@ -81,10 +82,17 @@ async function run(agent: Agent): Promise<void> {
     addr: { nameToken: dashForm({ owner, actor: name }), lifecycleUid },
   });
   if (agent.process === undefined) await launch(agent);
+  if (agent.record.standby === "ending") agent.save({ standby: undefined });
   await advanceLaunch(context, goal, { phase: "launched" });
   await advanceName(context, agent.record, { state: "live", lifecycleUid, runtimeOwner: context.executor });
   agent.problem = undefined;
   await monitor(agent);
+}
+
+async function standBy(agent: Agent): Promise<void> {
+  await stopProcess(agent, false);
+  agent.problem = undefined;
+  await agent.until(() => agent.record.standby !== "on" || agent.record.end !== undefined, RECHECK_MS);
 }
 
 /** Enrols a new agent, or checks an existing one. Returns its lifecycle UID, or `undefined` if it has been revoked. */
@@ -124,13 +132,16 @@ async function launch(agent: Agent): Promise<void> {
   if (worktree !== undefined) await ensureWorktree(gitFor(agent.context), worktree);
   checkLaunch(persona, cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
-  if (launches > 0) await agent.context.identities.takeOver(credentialOf(agent.record));
+  // That takes seconds, so it is skipped for a worker that was only stopped while idle.
+  if (launches > 0 && agent.record.standby === undefined)
+    await agent.context.identities.takeOver(credentialOf(agent.record));
   if (agent.record.end === undefined) await startProcess(agent);
 }
 
 async function monitor(agent: Agent): Promise<void> {
   const { process, context } = agent;
-  const isToldToStop = (): boolean => agent.record.end !== undefined || agent.record.restart !== undefined;
+  const isToldToStop = (): boolean =>
+    agent.record.end !== undefined || agent.record.restart !== undefined || agent.record.standby === "on";
   const isInterrupted = (): boolean => isToldToStop() || process?.exit !== undefined;
   await agent.until(() => isInterrupted() || process?.isReady === true, RECHECK_MS);
   if (process?.isReady === true && !agent.record.hasBeenReady) {

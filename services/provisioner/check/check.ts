@@ -15,6 +15,7 @@ import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { overdueTimers } from "./timers.ts";
+import { pools } from "./pools.ts";
 
 /** With more skew, the timestamps in a conversation can appear out of order. */
 const MAX_SKEW_MS = 2000;
@@ -53,6 +54,7 @@ export async function check(context: SpaceContext) {
     groups(context, () => Promise.resolve(brokerNow())),
     queues(context, brokerNow()),
     goals(context),
+    pools(context),
     rollbacks(context, brokerNow()),
     foreignProtocols(context),
     endpointGates(context.serving, brokerNow()),

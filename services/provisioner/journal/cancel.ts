@@ -4,7 +4,13 @@
  * Invariant: the request is stored before the executor is signalled, so it also reaches one that takes over later.
  */
 import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import { readGoalDecision, readResult, readStatusRow, writeStatusRow } from "../../../shared/broker/journal/facts.ts";
+import {
+  readGoalDecision,
+  readResult,
+  readStatusRow,
+  writeStatusRow,
+  readDecision,
+} from "../../../shared/broker/journal/facts.ts";
 import { GOAL_DETAIL, type GoalStatus } from "../../../shared/protocol/api/goal-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type ResultFact, goalStatusOf } from "../../../shared/protocol/journal/facts.ts";
@@ -13,13 +19,13 @@ import type { GoalRef } from "../../../shared/protocol/journal/subjects.ts";
 import type { Journal } from "./context.ts";
 import { MAX_STATUS_ATTEMPTS, signalExecutor } from "./executors.ts";
 import { type AcceptedGoal, finishGoal, forcedOutcome } from "./finish.ts";
+import { itemKey, poolOfRoute } from "../../../shared/protocol/pool/subjects.ts";
+import { type WorkFact, originOf } from "../../../shared/protocol/pool/records.ts";
+import { Pool } from "../pools/pool.ts";
 
 export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMode): Promise<GoalStatus> {
   const fact = await readGoalDecision(journal, ref);
-  if (fact?.decision !== "accepted") {
-    const message = `you have no accepted goal ${ref.goalId} at ${ref.endpoint}`;
-    throw notExecuted(ErrorCode.FailedPrecondition, message, "list your goals with cotal goal list");
-  }
+  if (fact?.decision !== "accepted") return cancelItem(journal, ref);
   const goal = { ...ref, id: fact.id, fact };
   const status = await retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
     const before = await readStatusRow(journal, goal);
@@ -40,7 +46,26 @@ export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMod
   return { ...goalStatusOf(ref.endpoint, fact, result), state: result?.state ?? "cancelling" };
 }
 
-function alreadyFinished({ endpoint, goalId, fact }: AcceptedGoal, result: ResultFact): CotalError {
+/** A pool item ends at once. If a worker is running it, its next renewal is refused. */
+async function cancelItem(journal: Journal, ref: GoalRef): Promise<GoalStatus> {
+  const { endpoint, goalId: id } = ref;
+  const item = { ...ref, id };
+  const fact = await readDecision(journal, item);
+  const pool = fact?.decision === "accepted" ? poolOfRoute(fact.route) : undefined;
+  if (fact?.decision !== "accepted" || pool === undefined) {
+    const message = `you have no accepted goal ${id} at ${endpoint}`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "list your goals with cotal goal list");
+  }
+  const outcome = {
+    state: "cancelled",
+    error: { code: ErrorCode.Cancelled, message: "the item was cancelled" },
+  } as const;
+  const result = await new Pool(journal, { endpoint, pool }).withdraw(itemKey(item), originOf(fact), outcome);
+  if (result.state !== "cancelled") throw alreadyFinished({ ...item, fact }, result);
+  return goalStatusOf(endpoint, fact, result);
+}
+
+function alreadyFinished({ endpoint, goalId, fact }: AcceptedGoal, result: ResultFact | WorkFact): CotalError {
   return new CotalError(ErrorCode.FailedPrecondition, `the goal ${goalId} has already finished: ${result.state}`, {
     outcome: Outcome.NotExecuted,
     details: [{ kind: GOAL_DETAIL, ...goalStatusOf(endpoint, fact, result) }],

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Every write is a create or a compare-and-set, so any number of processes may decide the same submission at once.
- * 2. The order is obligation, goal binding, decision. A crash in between is repaired by redelivery.
+ * 2. The order is obligation, goal binding or pool slot, decision, pool item. Redelivery repairs a crash in between.
  * 3. A rejection is permanent, so it never results from a cached contract or a broker failure. Failures are thrown.
  */
 import { createFact } from "../../../shared/broker/journal/facts.ts";
@@ -28,6 +28,10 @@ import { type Journal, authorize, isRetiredSender, notify, rememberAcceptance } 
 import { type Invalid, type Malformed, type Submission, type Valid, validate } from "./validate.ts";
 import { presentsHandle } from "../../../shared/protocol/signed/handles.ts";
 import { handleRefusal } from "./presented-handle.ts";
+import { itemKey, poolOfRoute, poolRoute } from "../../../shared/protocol/pool/subjects.ts";
+import { MAX_ITEM_BYTES, encodeItem } from "../../../shared/protocol/pool/records.ts";
+import { admissionOf } from "../pools/admission.ts";
+import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
@@ -55,7 +59,16 @@ async function record(
   const { ref } = checked;
   const proposed = verdict instanceof CotalError ? rejectionFact(ref, checked, verdict, Date.now()) : verdict;
   const decision = await createFact(journal, decisionSubject(journal.space, ref), DecisionFact, proposed);
-  if (decision.decision === "accepted") rememberAcceptance(journal, ref, decision);
+  if (decision.decision === "accepted") {
+    const pool = poolOfRoute(decision.route);
+    if (pool === undefined) rememberAcceptance(journal, ref, decision);
+    else
+      await admissionOf(journal, { endpoint: ref.endpoint, pool }).complete(
+        itemKey(ref),
+        decision,
+        decision === proposed,
+      );
+  }
   notify(journal, ref, goalStatusOf(ref.endpoint, decision));
   if (checked.kind === "valid" && checked.target !== undefined && journal.ledger !== undefined) {
     await recordDecision(journal.ledger, ref, checked.target, decision);
@@ -77,6 +90,7 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid, request.auth) : undefined;
   if (refusal !== undefined) return refusal;
   const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });
+  if (valid.command.pool !== undefined) return admitToPool(journal, valid, valid.command.pool, fact, data.length);
   const maxBytes = (journal.store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
   if (data.length > SMALL_SUBMISSION_BYTES && Buffer.byteLength(JSON.stringify(fact)) > maxBytes) {
     return notExecuted(ErrorCode.ResourceExhausted, "the accepted request would exceed the broker's max_payload");
@@ -88,6 +102,21 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   }
   if (request.goalId === undefined || (await bindGoal(journal, valid, request.goalId))) return fact;
   return notExecuted(ErrorCode.Conflict, `the goal ${request.goalId} already exists for a different request`);
+}
+
+async function admitToPool(
+  journal: Journal,
+  { ref, command: { name: pool } }: Valid,
+  { capacity, expiryMs }: PoolSettings,
+  accepted: AcceptanceFact,
+  submittedBytes: number,
+): Promise<AcceptanceFact | CotalError> {
+  const fact = { ...accepted, route: poolRoute(pool), workExpiry: accepted.ts + expiryMs };
+  if (submittedBytes > SMALL_SUBMISSION_BYTES && encodeItem(fact).length > MAX_ITEM_BYTES) {
+    return notExecuted(ErrorCode.ResourceExhausted, `the item would exceed ${MAX_ITEM_BYTES} bytes`);
+  }
+  if (await admissionOf(journal, { endpoint: ref.endpoint, pool }).reserve(itemKey(ref))) return fact;
+  return notExecuted(ErrorCode.ResourceExhausted, `the pool ${pool} is full: its capacity is ${capacity}`);
 }
 
 function requiredCapability({ ref: { endpoint }, command: { capability } }: Valid): string | undefined {

@@ -24,7 +24,12 @@ import {
   type Instruction,
   workKey,
 } from "../../../shared/protocol/journal/executor.ts";
-import { type GoalStatusRow, type ResultFact, goalStatusOf } from "../../../shared/protocol/journal/facts.ts";
+import {
+  type GoalStatusRow,
+  type ResultFact,
+  goalStatusOf,
+  EFFECTS_ROUTE,
+} from "../../../shared/protocol/journal/facts.ts";
 import { goalMayMove, isTerminal } from "../../../shared/protocol/journal/goal.ts";
 import { type Executor, executorSubjects } from "../../../shared/protocol/journal/subjects.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
@@ -51,7 +56,7 @@ const done = ({ error }: Pick<ResultFact, "error">): Instruction => ({ next: "do
 export async function handleWork(journal: Journal, executor: Executor, request: WorkRequest): Promise<Instruction> {
   const ref = { ...request.work, endpoint: executor.endpoint };
   const fact = await findAcceptance(journal, ref);
-  if (fact === undefined) return done({});
+  if (fact?.route !== EFFECTS_ROUTE) return done({});
   const { goalId } = fact.request;
   if (goalId === undefined) {
     return (await isCurrent(journal, executor)) ? handleEffect(journal, { ...ref, fact }, request) : DROP;

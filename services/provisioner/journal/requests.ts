@@ -1,4 +1,4 @@
-/** Receives the requests of executors, and the reserved commands with which callers control their goals. */
+/** Receives the requests of executors, and the reserved commands of callers and pool workers. */
 import type { Msg } from "@nats-io/transport-node";
 import type { z } from "zod";
 import { headersOf } from "../../../shared/broker/headers.ts";
@@ -10,7 +10,7 @@ import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { checkRequest } from "../../../shared/protocol/endpoint/check-request.ts";
 import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../shared/protocol/endpoint/envelope.ts";
 import { type EndpointRequestSubject, parseRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type RequestFrame, readRequest } from "../../../shared/protocol/endpoint/read-envelope.ts";
+import { readRequest } from "../../../shared/protocol/endpoint/read-envelope.ts";
 import { deriveReply } from "../../../shared/protocol/endpoint/reply-subject.ts";
 import { ExecutorRequest, type Instruction } from "../../../shared/protocol/journal/executor.ts";
 import { factCaller } from "../../../shared/protocol/journal/facts.ts";
@@ -29,6 +29,8 @@ import { send } from "../../../shared/serve/send.ts";
 import { cancelGoal } from "./cancel.ts";
 import type { Journal } from "./context.ts";
 import { handleWork, isCurrent } from "./executors.ts";
+import { workerCommandFilters } from "../../../shared/protocol/pool/subjects.ts";
+import { workerCommands } from "../pools/worker-commands.ts";
 
 export type RequestDeps = {
   /** Creates an endpoint's consumers and starts deciding its submissions. */
@@ -39,31 +41,55 @@ export type RequestDeps = {
 const MAX_CONCURRENT = 1024;
 const MAX_REQUEST_BYTES = MAX_GOAL_BYTES + 4096;
 
+type ReservedCommands = {
+  readonly filters: readonly string[];
+  readonly run: (subject: EndpointRequestSubject, args: unknown) => Promise<unknown>;
+  readonly maxBytes: number;
+  readonly limit: ReturnType<typeof createLimiter>;
+};
+
+const reservedCommands = (journal: Journal): ReservedCommands[] => [
+  {
+    filters: goalCommandFilters(journal.space),
+    run: (subject, args) => runGoalCommand(journal, subject, args),
+    maxBytes: MAX_CHECKPOINT_BYTES,
+    limit: createLimiter(),
+  },
+  {
+    filters: workerCommandFilters(journal.space),
+    run: workerCommands(journal),
+    maxBytes: MAX_REQUEST_BYTES,
+    limit: createLimiter(),
+  },
+];
+
 /** Returns the function that stops serving and waits for running requests. */
 export function serveRequests(journal: Journal, deps: RequestDeps): () => Promise<void> {
   const { front, space, self, hooks } = journal;
-  const limit = createLimiter();
+  const limitExecutor = createLimiter();
   const running = new Set<Promise<void>>();
 
   const answerExecutor = async ({ subject, reply = "", data }: Msg): Promise<void> => {
     const executor = parseExecutorRequest(subject, reply);
     if (executor === undefined) return;
-    const instruction = await limit(executor.endpoint, () => runExecutorRequest(journal, deps, executor, data)).catch(
-      (thrown: unknown): Instruction => ({ next: "retry", error: goalErrorOf(toCotalError(thrown)) }),
-    );
+    const instruction = await limitExecutor(executor.endpoint, () =>
+      runExecutorRequest(journal, deps, executor, data),
+    ).catch((thrown: unknown): Instruction => ({ next: "retry", error: goalErrorOf(toCotalError(thrown)) }));
     front.publish(reply, Buffer.from(JSON.stringify(instruction)));
   };
 
-  const answerCaller = async (message: Msg): Promise<void> => {
+  const answerCaller = async (message: Msg, { run, maxBytes, limit }: ReservedCommands): Promise<void> => {
     const subject = parseRequestSubject(message.subject);
     if (subject === undefined) return;
     const parsed = readRequest(message.data);
     const { id, replyExpected } = parsed.ok ? parsed.request : parsed;
     const reply = await limit(subject.owner, async (): Promise<EndpointReply> => {
       if (!parsed.ok) throw parsed.error;
-      if (message.data.length > MAX_CHECKPOINT_BYTES)
-        throw badRequest(`the request exceeds ${MAX_CHECKPOINT_BYTES} bytes`);
-      return { v: ENVELOPE_VERSION, id, ok: true, data: await runGoalCommand(journal, subject, parsed.request) };
+      if (message.data.length > maxBytes) throw badRequest(`the request exceeds ${maxBytes} bytes`);
+      // Like `describe`, a reserved command is in no contract, so it has no digests to compare.
+      const op = { ...parsed.request.op, inputDigest: "", outputDigest: "" };
+      checkRequest(subject, { ...parsed.request, op }, DESCRIBE_CONTRACT, self);
+      return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args) };
     }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));
     if (replyExpected) send(front, deriveReply(subject, self), reply);
   };
@@ -83,7 +109,9 @@ export function serveRequests(journal: Journal, deps: RequestDeps): () => Promis
     });
   const subscriptions = [
     subscribe(executorSubjects(space).request, answerExecutor),
-    ...goalCommandFilters(space).map((filter) => subscribe(filter, answerCaller)),
+    ...reservedCommands(journal).flatMap((group) =>
+      group.filters.map((filter) => subscribe(filter, (message) => answerCaller(message, group))),
+    ),
   ];
   return async () => {
     for (const subscription of subscriptions) subscription.unsubscribe();
@@ -105,15 +133,8 @@ async function runExecutorRequest(
   return { next: "run" };
 }
 
-async function runGoalCommand(
-  journal: Journal,
-  subject: EndpointRequestSubject,
-  request: RequestFrame,
-): Promise<unknown> {
-  // Like `describe`, a reserved command is in no contract, so it has no digests to compare.
-  const op = { ...request.op, inputDigest: "", outputDigest: "" };
-  checkRequest(subject, { ...request, op }, DESCRIBE_CONTRACT, journal.self);
-  const argsOf = <T>(schema: z.ZodType<T>): T => readArgs(schema, request.args) as T;
+async function runGoalCommand(journal: Journal, subject: EndpointRequestSubject, args: unknown): Promise<unknown> {
+  const argsOf = <T>(schema: z.ZodType<T>): T => readArgs(schema, args) as T;
   const { endpoint, owner, actor, uid } = subject;
   if (subject.command === GoalCommand.Resume) {
     const { token, ...response } = argsOf(ResumeArgs);

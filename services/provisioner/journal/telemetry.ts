@@ -4,8 +4,9 @@ import { createLogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { QuarantineFact } from "../../../shared/protocol/journal/facts.ts";
 import type { TerminalState } from "../../../shared/protocol/journal/goal.ts";
+import { type PoolHooks, poolTelemetry } from "../pools/telemetry.ts";
 
-export type JournalHooks = {
+export type JournalHooks = PoolHooks & {
   readonly onDecision: (result: "accepted" | "rejected" | "duplicate" | "conflict") => void;
   readonly onQuarantine: (endpoint: string, fact: QuarantineFact) => void;
   readonly onFinished: (state: TerminalState) => void;
@@ -41,7 +42,9 @@ export function journalTelemetry({
     labels: ["space"],
   });
   const limitLog = createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());
+  const poolHooks = poolTelemetry(metrics);
   return (space) => ({
+    ...poolHooks(space),
     onDecision: (result) => submissions.inc({ space, result }),
     onQuarantine: (endpoint, { sourceSeq, caller, error }) => {
       submissions.inc({ space, result: "quarantined" });

@@ -33,6 +33,7 @@ export const consumedStreams = ({ names }: SpaceStore): string[] => [
   names.epr,
   names.epj,
   names.epf,
+  names.epw,
 ];
 
 const startOf = ({ config }: ConsumerState): number => Number(config["opt_start_seq"] ?? 1);

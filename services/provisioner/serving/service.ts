@@ -33,7 +33,7 @@ import type {
 } from "../../../shared/protocol/api/provisioner-shapes.ts";
 import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import { RegistrationStatus, type RegistrationSpec } from "../../../shared/protocol/ledger/service-rows.ts";
 import { mintInstanceJwt } from "../../../shared/trust/instance-jwt.ts";
 import { artifactFetcher, publishArtifacts } from "../artifacts.ts";
 import type { Serving, SpaceContext } from "../context.ts";
@@ -41,7 +41,7 @@ import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
 import { readSpec, specOf, writeSpec, writeStatus } from "../service-records.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
-import { readSubmittedContract } from "./submitted-contract.ts";
+import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertKeepsTraits } from "./traits.ts";
 
 export async function registerService(
@@ -71,7 +71,7 @@ export async function registerService(
       : await serving.ledger.begin({ endpoint, owner, userKey, instanceId: requestedId });
   const { instanceId, epoch } = pending;
   await publishArtifacts(context, submitted.artifacts);
-  const instanceSpec = { ...spec, epoch };
+  const instanceSpec = { ...spec, epoch, ...activationOf(submitted.commands) };
   await updateGovernanceHead(context, { opId: pending.opId, instanceId, spec: instanceSpec, submitted, published });
   const registrationRevision = await writeSpec(context, instanceId, instanceSpec);
   const status = { epoch, state: "starting", observedSpecRevision: registrationRevision };
@@ -81,6 +81,12 @@ export async function registerService(
   await serving.ledger.open({ ...pending, endpoint, registrationRevision });
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
+}
+
+/** An endpoint that has only pools is virtual: it needs no running instance. */
+function activationOf(commands: SubmittedContract["commands"]): Pick<RegistrationSpec, "activation"> {
+  if (commands.length === 0 || commands.some(({ pool }) => pool === undefined)) return {};
+  return { activation: { capacity: commands.reduce((sum, { pool }) => sum + (pool?.capacity ?? 0), 0) } };
 }
 
 /** Keeps a crash-looping service from filling the ledger. */

@@ -1,8 +1,9 @@
-/** The two durable consumers of an endpoint that has journal commands (§13.4). */
+/** The durable consumers of an endpoint that has journal commands (§13.4). */
 import { spaceNames } from "../../protocol/base/names.ts";
 import { GOAL_LEASE_MS } from "../../protocol/journal/executor.ts";
 import { canonicalizerDurable, effectsDurable, factFilter, submissionFilter } from "../../protocol/journal/subjects.ts";
 import { type ConsumerConfig, type ConsumerSpec, durable } from "../consumers/durables.ts";
+import { type PoolRef, poolDurable, poolSubjects } from "../../protocol/pool/subjects.ts";
 
 const MILLISECOND_NS = 1e6;
 const MAX_WAITING_PULLS = 2048;
@@ -25,4 +26,12 @@ export const effectsConsumer = (space: string, endpoint: string): ConsumerSpec =
   consumer(spaceNames(space).epf, effectsDurable(endpoint), factFilter(space, "dec", { endpoint }), {
     ack_wait: GOAL_LEASE_MS * MILLISECOND_NS,
     max_ack_pending: 65_536,
+  });
+
+/** A pool's items. `ack_wait` is not the lease: an item that is redelivered while leased is postponed (§13.5). */
+export const poolConsumer = (space: string, pool: PoolRef): ConsumerSpec =>
+  consumer(spaceNames(space).epw, poolDurable(pool), poolSubjects(space, pool).allItems, {
+    ack_wait: 2000 * MILLISECOND_NS,
+    max_ack_pending: 65_536,
+    max_batch: 1024,
   });

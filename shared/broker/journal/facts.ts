@@ -25,6 +25,8 @@ import { isConflict } from "../errors.ts";
 import { unreadableRowError } from "../storage/json-rows.ts";
 import { type StoredEntry, leaderLast } from "../storage/leader.ts";
 import type { Writer } from "../storage/write.ts";
+import { type PoolRef, itemKey, poolOfRoute, poolSubjects } from "../../protocol/pool/subjects.ts";
+import { LeaseRow, WorkFact } from "../../protocol/pool/records.ts";
 
 /** `store` is a connection to the space's store account. */
 export type FactReader = { readonly store: NatsConnection; readonly space: string };
@@ -104,6 +106,8 @@ export async function readGoalStatus(
   decision: DecisionFact,
 ): Promise<GoalStatus> {
   if (decision.decision === "rejected") return goalStatusOf(ref.endpoint, decision);
+  const pool = poolOfRoute(decision.route);
+  if (pool !== undefined) return readItemStatus(facts, { ...ref, pool }, decision);
   const { goalId } = decision.request;
   if (goalId === undefined) return goalStatusOf(ref.endpoint, decision, await readEffect(facts, ref));
   // Read the status row first. A goal's result is written before its row becomes terminal, so if the row that was read
@@ -111,4 +115,19 @@ export async function readGoalStatus(
   const { state, attempt, checkpoint, prompt } = (await readStatusRow(facts, { ...ref, goalId })).row;
   const result = await readResult(facts, { ...ref, goalId });
   return { ...goalStatusOf(ref.endpoint, decision, result), attempt, ...(result ? {} : { state, checkpoint, prompt }) };
+}
+
+async function readItemStatus(
+  facts: FactReader,
+  ref: SubmissionRef & PoolRef,
+  decision: DecisionFact,
+): Promise<GoalStatus> {
+  const { store, space } = facts;
+  const [subjects, key] = [poolSubjects(space, ref), itemKey(ref)];
+  const result = await readFact(facts, subjects.result(key), WorkFact);
+  const status = goalStatusOf(ref.endpoint, decision, result);
+  if (result !== undefined) return { ...status, attempt: result.fencingToken };
+  const entry = await leaderLast(store, bucketStream(spaceNames(space).bucket.records), subjects.lease(key));
+  const { fencingToken = 0, leaseDeadline = 0 } = entry === undefined ? {} : parseEntry(LeaseRow, entry);
+  return { ...status, attempt: fencingToken, state: Date.now() < leaseDeadline ? "running" : "accepted" };
 }

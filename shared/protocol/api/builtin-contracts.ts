@@ -19,9 +19,17 @@ import { TRAIT_CLUSTER } from "../signed/trait-contract.ts";
 import { ATTACH_CLUSTER } from "../signed/attach-contract.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../signed/delegation-contract.ts";
 import { AUTHORITY_CLUSTER } from "../remote/authority-contract.ts";
+import { POOLS_CLUSTER } from "../pool/commands.ts";
 
 const CLUSTERS = {
-  [EndpointName.Provisioner]: [PROVISIONER_CLUSTER, STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, HANDLE_CHECK_CLUSTER],
+  [EndpointName.Provisioner]: [
+    PROVISIONER_CLUSTER,
+    STATE_CLUSTER,
+    ANCHOR_CLUSTER,
+    TRAIT_CLUSTER,
+    HANDLE_CHECK_CLUSTER,
+    POOLS_CLUSTER,
+  ],
   [EndpointName.Auth]: [AUTH_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
   [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER],

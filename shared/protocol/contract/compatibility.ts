@@ -79,6 +79,7 @@ function commandChanges(
     ...IMMUTABLE_FIELDS.filter((field) => !sameJson(old[field], updated[field])).map(
       (field) => `its ${field} has changed`,
     ),
+    ...((old.pool === undefined) === (updated.pool === undefined) ? [] : ["its pool was added or removed"]),
     ...(old.modes ?? []).filter((mode) => !updated.modes?.includes(mode)).map((mode) => `the mode ${mode} was removed`),
     // The governance head decides whether a governed trait may change.
     ...(old.traits ?? [])

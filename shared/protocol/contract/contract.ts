@@ -110,7 +110,7 @@ type ClosureCollector = {
 function compileCommand(cluster: string, declaration: CommandDeclaration, collect: ClosureCollector): CompiledCommand {
   const input = collect.schema(`the input of ${declaration.name}`, declaration.input, declaration.class === "journal");
   const output = collect.schema(`the output of ${declaration.name}`, declaration.output);
-  const { name, class: kind, effect, modes, capability, traits = [], action, admissionCeiling } = declaration;
+  const { name, class: kind, effect, modes, capability, traits = [], action, pool, admissionCeiling } = declaration;
   const document: CommandDocument = {
     name,
     class: kind,
@@ -122,6 +122,7 @@ function compileCommand(cluster: string, declaration: CommandDeclaration, collec
     ...(capability === undefined ? {} : { capability }),
     ...(traits.length === 0 ? {} : { traits: traits.toSorted((a, b) => (a.urn < b.urn ? -1 : 1)) }),
     ...(action === undefined ? {} : { action }),
+    ...(pool === undefined ? {} : { pool }),
     ...(admissionCeiling === undefined ? {} : { admissionCeiling }),
   };
   const contractDigest = collect.document(contractDocument(cluster, document));

@@ -8,9 +8,17 @@ import { type z } from "zod";
 import { AuthzMode } from "../endpoint/modes.ts";
 import { RESERVED_COMMANDS, isDeclarableCommand } from "../endpoint/names.ts";
 import { COMMAND_TOKEN } from "../base/grammar.ts";
-import { ActionMarker, AdmissionCeiling, type CommandClass, type Effect, count, isClusterUrn } from "./documents.ts";
+import {
+  ActionMarker,
+  AdmissionCeiling,
+  type CommandClass,
+  type Effect,
+  count,
+  isClusterUrn,
+  PoolSettings,
+} from "./documents.ts";
 import { contractInvalid } from "./limits.ts";
-import { TraitAttachment } from "./traits.ts";
+import { TraitAttachment, isGoverned } from "./traits.ts";
 
 export type CommandDeclaration = {
   readonly name: string;
@@ -27,6 +35,8 @@ export type CommandDeclaration = {
   /** For `journal` commands only: `action` marks a long-running one, and `admissionCeiling` limits request size. */
   readonly action?: ActionMarker;
   readonly admissionCeiling?: AdmissionCeiling;
+  /** Set by `definePool`. */
+  readonly pool?: PoolSettings;
 };
 
 export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodType };
@@ -130,6 +140,16 @@ const RULES: readonly (readonly [broken: (command: CommandFields) => boolean, pr
   [
     ({ admissionCeiling: ceiling }) => ceiling !== undefined && !AdmissionCeiling.safeParse(ceiling).success,
     "must have an admissionCeiling with maxBytes, maxDepth and maxItems of at least 1",
+  ],
+  [
+    ({ pool }) => pool !== undefined && !PoolSettings.safeParse(pool).success,
+    "must have a capacity from 1 to 10^9, maxAttempts of 1 or more, leaseMs from 1 s to 1 h and expiryMs up to 7 days",
+  ],
+  [
+    ({ pool, class: kind, action, modes, traits = [] }) =>
+      pool !== undefined &&
+      (kind !== "journal" || (action ?? modes ?? traits.find(({ urn }) => isGoverned(urn))) !== undefined),
+    "is a pool, so it must have the class journal and cannot be an action, targeted, guarded or priced",
   ],
 ];
 

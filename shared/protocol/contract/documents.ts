@@ -42,6 +42,21 @@ export const ActionMarker = z.looseObject({
 });
 export type ActionMarker = z.infer<typeof ActionMarker>;
 
+export const MAX_ITEM_EXPIRY_MS = 7 * 86_400_000;
+
+/** Marks a command whose submissions wait in a work pool (§13.5). */
+export const PoolSettings = z.object({
+  /** Maximum unfinished items. Further submissions are rejected. */
+  capacity: count.min(1).max(1e9),
+  /** How long a lease lasts without a renewal. */
+  leaseMs: count.min(1000).max(3_600_000),
+  /** Time from acceptance until an unfinished item expires. */
+  expiryMs: count.min(1).max(MAX_ITEM_EXPIRY_MS),
+  /** An item fails once this many of its leases have expired. */
+  maxAttempts: count.min(1),
+});
+export type PoolSettings = z.infer<typeof PoolSettings>;
+
 export const CommandClass = z.enum(["ephemeral", "journal"]);
 export type CommandClass = z.infer<typeof CommandClass>;
 
@@ -61,6 +76,7 @@ export const CommandDocument = z.looseObject({
   capability: token.optional(),
   traits: z.array(TraitAttachment).optional(),
   action: ActionMarker.optional(),
+  pool: PoolSettings.optional(),
   /** Present only for journal commands. */
   admissionCeiling: AdmissionCeiling.optional(),
 });

@@ -34,6 +34,8 @@ export const AcceptanceFact = z.object({
   /** The revision of the caller's grant that was checked, and the provisioner's epoch. */
   authzDecision: z.object({ revision: count, epoch: count }),
   route: z.string(),
+  /** When the item expires, if the route is a pool. */
+  workExpiry: count.optional(),
   readinessDeadlineMs: count.optional(),
   /** A capability that the caller must keep while the goal runs. */
   requires: z.string().optional(),
@@ -126,7 +128,11 @@ export function resultFact(goalId: string, fingerprint: string, outcome: GoalOut
 }
 
 /** What a caller is shown: the decision, and how the work ended if it has. */
-export function goalStatusOf(endpoint: string, decision: DecisionFact, end?: ResultFact | EffectFact): GoalStatus {
+export function goalStatusOf(
+  endpoint: string,
+  decision: DecisionFact,
+  end?: Omit<ResultFact, "goalId" | "outcomeDigest"> | EffectFact,
+): GoalStatus {
   const { id, fingerprint, ts: decidedAt } = decision;
   if (decision.decision === "rejected") {
     const { code, detail: message = code } = decision.error;

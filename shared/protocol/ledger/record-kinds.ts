@@ -66,6 +66,16 @@ export const RECORD_KINDS = Object.freeze({
     status: "provisioner",
     reader: "daemon",
   },
+  /** The latest lease on a pool item. It has no `spec` row, because the item holds the request. */
+  lease: {
+    tokens: ["endpoint", "pool", "owner", "actor", "uid", "id"],
+    ...permanent,
+    spec: "provisioner",
+    status: "provisioner",
+    reader: "daemon",
+  },
+  /** The submissions that have been promised a slot in a pool. */
+  reserved: { tokens: ["endpoint", "pool"], ...permanent, writer: "provisioner", reader: "daemon" },
   /** A checkpoint's terms (`spec`), and its deadline and outcome (`status`). */
   cp: { tokens: ["endpoint", "token"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
   /** An answer offered to a checkpoint. */

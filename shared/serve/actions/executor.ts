@@ -93,6 +93,7 @@ export class GoalExecutor {
     ];
     if (this.#puller === undefined && !(await this.#open())) return;
     if (this.#stopping !== undefined || nc.isClosed() || nc.isDraining()) return;
+    if (![...this.#commands.values()].some(runsOnInstances)) return;
     const previous = this.#puller;
     this.#puller = startPulling({
       nc,
@@ -165,9 +166,13 @@ export class GoalExecutor {
   }
 }
 
+const runsOnInstances = ({ compiled: { document } }: ServedCommand): boolean =>
+  document.class === "journal" && document.pool === undefined;
+
 /** During a rolling upgrade, work may have been accepted under another revision of the contract. */
-function canRun({ compiled, contract }: ServedCommand, { contractDigests, request }: AcceptanceFact): boolean {
-  if (contract.class !== "journal") return false;
+function canRun(command: ServedCommand, { contractDigests, request }: AcceptanceFact): boolean {
+  if (!runsOnInstances(command)) return false;
+  const { compiled, contract } = command;
   if (contractDigests.input === contract.inputDigest) return true;
   // As in `parseIncoming`, missing arguments can stand for any empty value.
   const candidates = request.args === undefined || request.args === null ? [null, undefined, {}] : [request.args];

@@ -1,11 +1,13 @@
-/** Decides on submissions and stores goals' results, and writes no other fact or record. */
+/** Decides on submissions, stores goals' results and runs work pools, and writes no other fact or record. */
 import { type Expected, type Who, pub, sub } from "./kit.ts";
 
 export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who): Expected[] {
   const records = (...keys: string[]) => pub(...keys.map((key) => `$KV.cotal_records_${s}.${key}`));
   const rails = [`cotal.${s}.ep`, `cotal.${s}.ep.v1`];
-  const reserved = rails.flatMap((rail) => [`${rail}.one.*.cancel.>`, `${rail}.one.*.resume.>`]);
-  const read = ["EPJ", "EPF", "EPC", "KV_cotal_records", "KV_cotal_acl"];
+  const reserved = rails.flatMap((rail) =>
+    ["cancel", "resume", "lease", "commit"].map((command) => `${rail}.one.*.${command}.>`),
+  );
+  const read = ["EPJ", "EPF", "EPC", "EPW", "KV_cotal_records", "KV_cotal_acl"];
   const mustNot = [
     ...sub(">", "$KV.>", `cotal.${s}.ep.one.>`, `cotal.${s}.chat.>`),
     ...records("uid.x", "lifecycle.a.b", "govern.x", "svc.x.y.status", "cp.x.t.status"),
@@ -20,13 +22,15 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
   ];
   const store = [
     ...sub(`_INBOX_${connId}.>`),
-    ...["EPJ", "EPF"].flatMap((name) =>
+    ...["EPJ", "EPF", "EPW"].flatMap((name) =>
       pub(`$JS.API.CONSUMER.CREATE.${name}_${s}.*.>`, `$JS.API.CONSUMER.INFO.${name}_${s}.*`),
     ),
     ...pub(`$JS.API.CONSUMER.LIST.EPJ_${s}`, `$JS.API.CONSUMER.MSG.NEXT.EPJ_${s}.*`, `$JS.ACK.EPJ_${s}.>`),
+    ...pub(`$JS.API.CONSUMER.LIST.EPW_${s}`, `$JS.API.CONSUMER.MSG.NEXT.EPW_${s}.*`, `$JS.ACK.EPW_${s}.>`),
+    ...pub(`cotal.${s}.epw.>`, `$JS.API.STREAM.MSG.DELETE.EPW_${s}`),
     ...pub(...read.map((stream) => `$JS.API.STREAM.MSG.GET.${stream}_${s}`)),
-    ...pub(...["dec", "quar", "goal", "eff", "receipt"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
-    ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*"),
+    ...pub(...["dec", "quar", "goal", "eff", "wrk", "receipt"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
+    ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*", "lease.*.*.*.*.*.*.status", "reserved.*.*"),
   ];
   return [
     { account: "front", must: front, deny: [], mustNot },

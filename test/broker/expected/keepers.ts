@@ -50,7 +50,7 @@ export function spaceRestorer(who: Who): Expected[] {
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
         ...pub("$SYS.REQ.ACCOUNT.PING.CONNZ"),
-        ...pub(...["dec", "goal", "eff"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
+        ...pub(...["dec", "goal", "wrk", "eff"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
         ...pub(kv("records", "goal.*.*.*.*.*.status")),
         ...pub(`cotal.${s}.srv.>`, `$JS.API.STREAM.PURGE.SRV_${s}`),
         ...pub(

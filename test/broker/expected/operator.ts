@@ -46,6 +46,7 @@ export function operator(who: Who): Expected[] {
           "trait-add",
           "trait-check",
         ),
+        ...calls(who, "pools"),
         ...callsOf("manager", who, "status", "remote-list", "remote-remove"),
         ...callsOf("auth", who, "platform-assign", "platform-register", "environment-admit", "authority-revoke"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),

@@ -27,6 +27,7 @@ const COMMANDS = [
   "checkpoint",
   "approvals",
   "anchors",
+  "pools",
   "handle-check",
   "traits",
   "trait-add",
@@ -196,7 +197,7 @@ function inStore(who: Who): Expected {
       ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
       ...pub(`$KV.cotal_records_${s}.svc.*.*.spec`, `$KV.cotal_records_${s}.svc.*.*.status`),
       ...pub(`$KV.cotal_records_${s}.govern.*`),
-      ...["EPJ", "EPF"].flatMap((name) =>
+      ...["EPJ", "EPF", "EPW"].flatMap((name) =>
         pub(
           `$JS.API.CONSUMER.LIST.${name}_${s}`,
           `$JS.API.CONSUMER.INFO.${name}_${s}.*`,

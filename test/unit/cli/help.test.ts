@@ -32,7 +32,7 @@ const OTHERS =
   "attach console despawn logs ps spawn " +
   "approvals approve deny watch " +
   "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
-  "pending restore scatter send status submit tail trace up who whoami";
+  "pending pool restore scatter send status submit tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
 

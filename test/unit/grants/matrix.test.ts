@@ -370,6 +370,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "traits",
           "trait-add",
           "trait-check",
+          "pools",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),
         ...["publish", "retire", "policy", "expire", "services"].map(
@@ -557,6 +558,7 @@ describe("the daemons' profiles", () => {
         name !== "space-restorer" && /STREAM\.(DELETE|PURGE|MSG\.DELETE)|^\$JS\.API\.STREAM\.>/.test(row.subject),
     );
     expect(destructive.map(({ name, row }) => `${name} ${row.op} ${row.subject}`).toSorted()).toEqual([
+      "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPW_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",

@@ -191,7 +191,7 @@ describe("governed traits", () => {
 });
 
 describe("the kinds of records", () => {
-  test("PB.01: one frozen table defines each kind's form, halves, writer and reader", () => {
+  test("PB.01 PB.07: one frozen table defines each kind's form, halves, writer and reader", () => {
     expect(Object.isFrozen(RECORD_KINDS)).toBe(true);
     const rows = Object.entries(RECORD_KINDS).map(([kind, row]) => {
       const writers = "spec" in row ? [row.spec, row.status] : [row.writer];
@@ -206,6 +206,8 @@ describe("the kinds of records", () => {
       "goaleff endpoint.owner.actor.uid.goalId.sourceSeq manager daemon false",
       "personas owner manager daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
+      "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
+      "reserved endpoint.pool provisioner daemon false",
       "cp endpoint.token state-writer/state-writer daemon false",
       "answer endpoint.token.id state-writer daemon false",
       "signer keyId state-writer/state-writer daemon false",

@@ -1,0 +1,116 @@
+/**
+ * Keeps a pool within its capacity while submissions are decided concurrently, by any number of provisioners.
+ *
+ * Invariants
+ * 1. A submission is accepted only after its key was added to the pool's reservations row, by compare-and-set.
+ * 2. A key leaves the row only after its item was queued or rejected. The queue's depth is read after that is known,
+ *    so every unfinished item is counted at least once.
+ * 3. An item can briefly be counted twice, and a rejection is permanent. Only the depth alone can therefore cause one.
+ */
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { batchCalls } from "../../../shared/async/batch-calls.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { isConflict } from "../../../shared/broker/errors.ts";
+import { parseEntry, readDecision } from "../../../shared/broker/journal/facts.ts";
+import { leaderLast } from "../../../shared/broker/storage/leader.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { encodeJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import type { DecisionFact } from "../../../shared/protocol/journal/facts.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { ReservationsRow } from "../../../shared/protocol/pool/records.ts";
+import { type PoolRef, poolDurable, poolRoute, submissionOfItem } from "../../../shared/protocol/pool/subjects.ts";
+import type { Journal } from "../journal/context.ts";
+import { Pool } from "./pool.ts";
+import { readDepth } from "./queue.ts";
+
+type Answer = "reserved" | "full" | "retry";
+
+const BACKOFF = { baseMs: 2, capMs: 200, jitter: 0.5 };
+const MAX_TRIES = 16;
+/** Above this size, the row is searched for keys that a stopped provisioner left behind. */
+const MAX_RESERVATIONS = 256;
+
+export class Admission {
+  readonly #pool: Pool;
+  readonly #reserve = batchCalls((keys: string[]) => this.#reserveAll(keys));
+  /** Keys to remove from the row with the next write. */
+  readonly #completed = new Set<string>();
+  #wasBlocked = false;
+
+  constructor(pool: Pool) {
+    this.#pool = pool;
+  }
+
+  /** Returns false if the pool is full. */
+  async reserve(key: string): Promise<boolean> {
+    for (let tries = 0; tries < MAX_TRIES; tries += 1) {
+      const answer = await this.#reserve(key);
+      if (answer !== "retry") return answer === "reserved";
+      await pause(backoffDelay(BACKOFF, tries), undefined);
+    }
+    throw notExecuted(ErrorCode.Unavailable, "the pool's free slots are reserved for undecided submissions");
+  }
+
+  /** Queues the item if it was accepted into this pool. `isNew` means that the caller has just stored the decision. */
+  async complete(key: string, decision: DecisionFact, isNew: boolean): Promise<void> {
+    const pool = this.#pool;
+    if (decision.decision === "accepted" && decision.route === poolRoute(pool.ref.pool)) {
+      await (isNew ? pool.enqueue(key, decision) : pool.repair(key, decision));
+    }
+    this.#completed.add(key);
+  }
+
+  async #reserveAll(keys: readonly string[]): Promise<Answer[]> {
+    const { journal, ref, consumer } = this.#pool;
+    const { records } = journal.names.bucket;
+    const location = [bucketStream(records), kvKey(records, recordKey("reserved", ref))] as const;
+    const entry = await leaderLast(journal.store, ...location);
+    const reserved = await this.#stillOpen(entry === undefined ? [] : parseEntry(ReservationsRow, entry).keys);
+    const [depth, settings] = await Promise.all([readDepth(journal.store, consumer), this.#pool.settings()]);
+    const free = (settings?.capacity ?? 0) - depth;
+    const answers = keys.map((key): Answer => {
+      if (reserved.size < free) reserved.add(key);
+      if (reserved.has(key)) return "reserved";
+      return free > 0 ? "retry" : "full";
+    });
+    this.#wasBlocked = answers.includes("retry");
+    if (!answers.includes("reserved")) return answers;
+    const write = [...location, encodeJson({ v: 1, keys: [...reserved] })] as const;
+    try {
+      await (entry === undefined ? journal.writer.create(...write) : journal.writer.cas(...write, entry.seq));
+      return answers;
+    } catch (thrown) {
+      if (isConflict(thrown)) return keys.map(() => "retry");
+      throw thrown;
+    }
+  }
+
+  async #stillOpen(stored: readonly string[]): Promise<Set<string>> {
+    const open = (): string[] => stored.filter((key) => !this.#completed.has(key));
+    if (this.#wasBlocked || stored.length > MAX_RESERVATIONS) {
+      await Promise.all(open().map((key) => this.#completeIfDecided(key)));
+    }
+    const inRow = new Set(stored);
+    for (const key of this.#completed) if (!inRow.has(key)) this.#completed.delete(key);
+    return new Set(open());
+  }
+
+  async #completeIfDecided(key: string): Promise<void> {
+    const { journal, ref } = this.#pool;
+    const decision = await readDecision(journal, submissionOfItem(ref.endpoint, key));
+    if (decision !== undefined) await this.complete(key, decision, false);
+  }
+}
+
+const admissions = new WeakMap<Journal, Map<string, Admission>>();
+
+/** Returns the same object for each registered pool, so that its submissions share broker requests. */
+export function admissionOf(journal: Journal, ref: PoolRef): Admission {
+  const byPool = admissions.get(journal) ?? new Map<string, Admission>();
+  const name = poolDurable(ref);
+  const admission = byPool.get(name) ?? new Admission(new Pool(journal, ref));
+  admissions.set(journal, byPool.set(name, admission));
+  return admission;
+}

@@ -1,0 +1,78 @@
+/** Looks at all pools of a space: for the `pools` command, and periodically for metrics and to expire items. */
+import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
+import { parseEntry } from "../../../shared/broker/journal/facts.ts";
+import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import {
+  POOLS_CLUSTER,
+  type PoolInfo,
+  type PoolItemInfo,
+  type PoolsArgs,
+} from "../../../shared/protocol/pool/commands.ts";
+import { PoolItem } from "../../../shared/protocol/pool/records.ts";
+import { poolOfDurable, submissionOfItem } from "../../../shared/protocol/pool/subjects.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import type { Journal } from "../journal/context.ts";
+import { EXPIRED, Pool } from "./pool.ts";
+
+/** Per pool, so that a large expired backlog does not delay the rest of a sweep for long. */
+const MAX_EXPIRED_PER_SWEEP = 2000;
+
+async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, ConsumerState]> {
+  for await (const consumer of consumersOf(journal.store, journal.names.epw)) {
+    const ref = poolOfDurable(consumer.name);
+    if (ref !== undefined) yield [new Pool(journal, ref), consumer];
+  }
+}
+
+export async function sweepPools(journal: Journal): Promise<void> {
+  let [depth, oldestMs] = [0, 0];
+  for await (const [pool, { pending, out }] of poolsOf(journal)) {
+    const oldestAt = pending + out === 0 ? undefined : await expireOldest(pool).catch(journal.hooks.onFault);
+    depth += pending + out;
+    if (oldestAt !== undefined) oldestMs = Math.max(oldestMs, Date.now() - oldestAt);
+  }
+  journal.hooks.onPools(depth, oldestMs);
+}
+
+/** Returns when the oldest remaining item was accepted. */
+async function expireOldest(pool: Pool): Promise<number | undefined> {
+  let expired = 0;
+  for await (const entry of pool.entries()) {
+    const item = parseEntry(PoolItem, entry);
+    if (Date.now() < item.workExpiry || expired === MAX_EXPIRED_PER_SWEEP) return item.acceptedAt;
+    await pool.withdraw(pool.subjects.keyOf(entry.subject), item, EXPIRED);
+    expired += 1;
+  }
+  return undefined;
+}
+
+export const poolHandlers = (journal: Journal): HandlerTable =>
+  handlersOf(POOLS_CLUSTER, { pools: async (args) => ({ pools: await listPools(journal, args) }) });
+
+async function listPools(journal: Journal, args: PoolsArgs): Promise<PoolInfo[]> {
+  const pools: PoolInfo[] = [];
+  let itemsLeft = args.items ?? 0;
+  for await (const [pool, { pending, out, deliveries }] of poolsOf(journal)) {
+    const { ref } = pool;
+    if (ref.endpoint !== (args.endpoint ?? ref.endpoint) || ref.pool !== (args.pool ?? ref.pool)) continue;
+    const capacity = (await pool.settings())?.capacity;
+    const info: PoolInfo = { ...ref, capacity, depth: pending + out, started: out, deliveries, items: [] };
+    for await (const entry of info.depth === 0 ? [] : pool.entries()) {
+      info.oldestAt ??= entry.timeMs;
+      if (itemsLeft === 0) break;
+      itemsLeft -= 1;
+      info.items.push(await describeItem(pool, entry));
+    }
+    pools.push(info);
+  }
+  return pools;
+}
+
+async function describeItem(pool: Pool, { subject, timeMs }: StoredEntry): Promise<PoolItemInfo> {
+  const key = pool.subjects.keyOf(subject);
+  const ref = submissionOfItem(pool.ref.endpoint, key);
+  const { worker, fencingToken = 0, leaseDeadline = 0 } = (await pool.readLease(key))?.row ?? {};
+  const lease = worker && Date.now() < leaseDeadline ? { worker: worker.id, deadline: leaseDeadline } : undefined;
+  return { id: ref.id, from: dotForm(ref), acceptedAt: timeMs, attempts: fencingToken, lease };
+}

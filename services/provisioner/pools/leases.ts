@@ -1,0 +1,130 @@
+/**
+ * Grants, renews and commits leases (§13.5).
+ *
+ * Invariants
+ * 1. The lease row decides who holds an item. A redelivery only makes the provisioner look at the row again.
+ * 2. Each new lease on an item has a higher fencing token, and is granted only after the previous one has expired.
+ * 3. A renewal or commit needs the current token, the same worker and a deadline that has not passed.
+ */
+import type { Msg } from "@nats-io/transport-node";
+import type { LRUCache } from "lru-cache";
+import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
+import { shortAckSubject } from "../../../shared/protocol/base/ack-subject.ts";
+import { AckBody, nakBody } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
+import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
+import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/protocol/pool/commands.ts";
+import { type LeaseRow, PoolItem, type WorkFact } from "../../../shared/protocol/pool/records.ts";
+import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
+
+/** One request of an authorised worker. */
+export type WorkerCall = {
+  readonly pool: Pool;
+  readonly settings: PoolSettings;
+  readonly worker: NonNullable<LeaseRow["worker"]>;
+  /** Leases that this process has granted and not yet committed, by subject. */
+  readonly granted: LRUCache<string, LeaseRow>;
+};
+
+const deadlineFor = ({ settings }: WorkerCall, workExpiry: number): number =>
+  Math.min(Date.now() + settings.leaseMs, workExpiry);
+
+/** Leases a delivered item. Returns `undefined` if it has ended or is leased already. */
+export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease | undefined> {
+  const { pool, worker } = call;
+  const key = pool.subjects.keyOf(message.subject);
+  const item = PoolItem.safeParse(parseJson(message.data)).data;
+  if (item === undefined) throw unreadableRowError(message.subject);
+  const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, request } = item;
+  if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
+  const ackSubject = shortAckSubject(message.reply ?? "");
+  const tryLease = async (before?: StoredLease): Promise<Lease | undefined> => {
+    const [fencingToken, leaseDeadline] = [(before?.row.fencingToken ?? 0) + 1, deadlineFor(call, workExpiry)];
+    const row = { v, fingerprint, sourceSeq, acceptedAt, workExpiry, worker, fencingToken, leaseDeadline, ackSubject };
+    if (!(await pool.writeLease(key, row, before))) return undefined;
+    call.granted.set(pool.subjects.lease(key), row);
+    const traceparent = request.correlation?.traceparent;
+    return { item: key, sourceSeq, fencingToken, leaseDeadline, args: request.args, traceparent };
+  };
+  const first = await tryLease();
+  if (first !== undefined) return first;
+  const expired = await findExpiredLease(call, key, ackSubject);
+  return expired && tryLease(expired);
+}
+
+/** Returns the item's last lease if another may follow it. Otherwise it disposes of the delivery. */
+async function findExpiredLease(
+  { pool, settings }: WorkerCall,
+  key: string,
+  ackSubject: string,
+): Promise<StoredLease | undefined> {
+  const { store, hooks } = pool.journal;
+  const [last, result] = await Promise.all([pool.readLease(key), pool.readResult(key)]);
+  if (result !== undefined) return void store.publish(ackSubject, AckBody.Ack);
+  if (last === undefined) return undefined;
+  const { leaseDeadline, fencingToken } = last.row;
+  const leftMs = leaseDeadline - Date.now();
+  if (leftMs > 0) return void store.publish(ackSubject, nakBody(leftMs));
+  hooks.onLeaseExpired();
+  if (fencingToken < settings.maxAttempts) return last;
+  return void (await pool.withdraw(key, last.row, outOfAttempts(fencingToken)));
+}
+
+const outOfAttempts = (attempts: number): GoalOutcome => ({
+  state: "failed",
+  error: {
+    code: ErrorCode.DeadlineExceeded,
+    message: `each lease on the item expired without a result (attempts: ${attempts})`,
+    next: "check whether it crashes its workers or blocks their event loop",
+  },
+});
+
+export async function renewLease(call: WorkerCall, ref: LeaseRef): Promise<Verdict> {
+  const { pool } = call;
+  const [stored, result] = await Promise.all([pool.readLease(ref.item), pool.readResult(ref.item)]);
+  if (result !== undefined) return alreadyEnded(result);
+  if (stored === undefined || !isValid(call, ref, stored.row)) return refusal(call, ref, stored?.row);
+  const leaseDeadline = deadlineFor(call, stored.row.workExpiry);
+  const isWritten = await pool.writeLease(ref.item, { ...stored.row, leaseDeadline }, stored);
+  return isWritten ? { leaseDeadline } : renewLease(call, ref);
+}
+
+/** Repeating a commit returns the stored state, even after the lease's deadline. */
+export async function commitResult(call: WorkerCall, commit: Commit): Promise<Verdict> {
+  const { pool } = call;
+  const row = takeGranted(call, commit) ?? (await pool.readLease(commit.item))?.row;
+  const mayCommit = row !== undefined && isValid(call, commit, row);
+  const result = await (mayCommit ? pool.settle(commit.item, row, commit.outcome) : pool.readResult(commit.item));
+  if (result === undefined) return refusal(call, commit, row);
+  return isSameLease(call, commit, result) ? { state: result.state } : alreadyEnded(result);
+}
+
+/** Saves a read: by invariant 2, a lease that is far from its deadline cannot have been replaced. */
+function takeGranted({ pool, settings, granted }: WorkerCall, { item }: LeaseRef): LeaseRow | undefined {
+  const subject = pool.subjects.lease(item);
+  const row = granted.peek(subject);
+  granted.delete(subject);
+  return row !== undefined && row.leaseDeadline - Date.now() > settings.leaseMs / 2 ? row : undefined;
+}
+
+const isSameLease = ({ worker }: WorkerCall, ref: LeaseRef, stored: LeaseRow | WorkFact): boolean =>
+  stored.fencingToken === ref.fencingToken &&
+  stored.sourceSeq === ref.sourceSeq &&
+  stored.worker?.id === worker.id &&
+  stored.worker.lifecycleUid === worker.lifecycleUid;
+
+const isValid = (call: WorkerCall, ref: LeaseRef, row: LeaseRow): boolean =>
+  isSameLease(call, ref, row) && Date.now() < row.leaseDeadline;
+
+function refusal(call: WorkerCall, ref: LeaseRef, row: LeaseRow | undefined): Verdict {
+  return row !== undefined && (ref.fencingToken < row.fencingToken || isSameLease(call, ref, row))
+    ? { error: { code: ErrorCode.Expired, message: "the lease has expired" } }
+    : { error: { code: ErrorCode.Conflict, message: "this worker does not hold that lease" } };
+}
+
+function alreadyEnded({ state }: WorkFact): Verdict {
+  const code = state === "cancelled" || state === "expired" ? state : ErrorCode.Conflict;
+  return { error: { code, message: `the item has already ended: ${state}` } };
+}

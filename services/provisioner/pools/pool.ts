@@ -1,0 +1,142 @@
+/**
+ * Stores the items, leases and results of one work pool (§13.5). All state is in the broker, so any number of
+ * provisioners may serve a pool at once.
+ *
+ * Invariants
+ * 1. An item's first result wins.
+ * 2. An item's lease row exists before its result, so creating the row proves that the item has not finished.
+ * 3. An item leaves the queue only after its result is stored.
+ */
+import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
+import { isConflict } from "../../../shared/broker/errors.ts";
+import { poolConsumer } from "../../../shared/broker/journal/consumers.ts";
+import { createFact, parseEntry, readFact } from "../../../shared/broker/journal/facts.ts";
+import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
+import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
+import { AckBody } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
+import type { AcceptanceFact } from "../../../shared/protocol/journal/facts.ts";
+import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
+import { type ItemOrigin, LeaseRow, WorkFact, encodeItem, originOf } from "../../../shared/protocol/pool/records.ts";
+import {
+  type PoolRef,
+  type PoolSubjects,
+  poolSubjects,
+  submissionOfItem,
+} from "../../../shared/protocol/pool/subjects.ts";
+import { type Journal, notify } from "../journal/context.ts";
+import type { RegisteredCommand } from "../journal/contracts.ts";
+
+export type StoredLease = { readonly row: LeaseRow; readonly revision: number };
+
+export const EXPIRED: GoalOutcome = {
+  state: "expired",
+  error: {
+    code: ErrorCode.Expired,
+    message: "no worker finished the item before it expired",
+    next: "check the workers with cotal pool, then submit it with a new id",
+  },
+};
+
+export class Pool {
+  readonly journal: Journal;
+  readonly ref: PoolRef;
+  readonly subjects: PoolSubjects;
+  readonly #records: string;
+
+  constructor(journal: Journal, ref: PoolRef) {
+    this.journal = journal;
+    this.ref = ref;
+    this.subjects = poolSubjects(journal.space, ref);
+    this.#records = bucketStream(journal.names.bucket.records);
+  }
+
+  get consumer(): ConsumerSpec {
+    return poolConsumer(this.journal.space, this.ref);
+  }
+
+  /** The most recently registered settings, or `undefined` if the endpoint has no such pool. */
+  async settings(): Promise<PoolSettings | undefined> {
+    const { contracts } = this.journal;
+    const { endpoint, pool } = this.ref;
+    const find = (commands: readonly RegisteredCommand[]): PoolSettings | undefined =>
+      commands.find(({ document }) => document.name === pool && document.pool !== undefined)?.document.pool;
+    return find(contracts.cached(endpoint)) ?? find(await contracts.refresh(endpoint));
+  }
+
+  /** Does nothing if the item is already queued. */
+  async enqueue(key: string, fact: AcceptanceFact): Promise<void> {
+    const { writer, names } = this.journal;
+    await succeeds(writer.create(names.epw, this.subjects.item(key), encodeItem(fact)));
+  }
+
+  /** Queues an item that was accepted earlier, unless it is queued, finished or expired. */
+  async repair(key: string, fact: AcceptanceFact): Promise<void> {
+    if ((await this.readResult(key)) !== undefined) return;
+    const origin = originOf(fact);
+    await (Date.now() < origin.workExpiry ? this.enqueue(key, fact) : this.withdraw(key, origin, EXPIRED));
+  }
+
+  /** The queued items, oldest first. */
+  async *entries(): AsyncGenerator<StoredEntry, undefined> {
+    const { store, names } = this.journal;
+    const after = (seq: number) => leaderNext(store, names.epw, this.subjects.allItems, seq + 1);
+    for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) yield entry;
+  }
+
+  async readLease(key: string): Promise<StoredLease | undefined> {
+    const entry = await leaderLast(this.journal.store, this.#records, this.subjects.lease(key));
+    return entry && { row: parseEntry(LeaseRow, entry), revision: entry.seq };
+  }
+
+  /** Creates the row, or replaces `before`. Returns false if another write came first. */
+  writeLease(key: string, row: LeaseRow, before?: StoredLease): Promise<boolean> {
+    const { writer } = this.journal;
+    const write = [this.#records, this.subjects.lease(key), Buffer.from(JSON.stringify(row))] as const;
+    return succeeds(before === undefined ? writer.create(...write) : writer.cas(...write, before.revision));
+  }
+
+  readResult(key: string): Promise<WorkFact | undefined> {
+    return readFact(this.journal, this.subjects.result(key), WorkFact);
+  }
+
+  /** Stores the outcome of a lease and acknowledges its delivery. Returns the result that was stored first. */
+  async settle(key: string, lease: LeaseRow, outcome: GoalOutcome): Promise<WorkFact> {
+    const { journal } = this;
+    const { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker, ackSubject } = lease;
+    const proposed = { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker, ts: Date.now(), ...outcome };
+    const result = await createFact(journal, this.subjects.result(key), WorkFact, proposed);
+    if (ackSubject !== undefined) journal.store.publish(ackSubject, AckBody.Ack);
+    if (result === proposed) journal.hooks.onItemFinished(result.state);
+    const { endpoint, pool: command } = this.ref;
+    const ref = submissionOfItem(endpoint, key);
+    const { state, data, error, ts: finishedAt, fencingToken: attempt } = result;
+    const end = { state, data, error, finishedAt, attempt };
+    notify(journal, ref, { endpoint, id: ref.id, command, fingerprint, decidedAt: acceptedAt, ...end });
+    return result;
+  }
+
+  /** Ends an item without a worker's result, whether or not it is leased. Returns the result that was stored first. */
+  async withdraw(key: string, origin: ItemOrigin, outcome: GoalOutcome): Promise<WorkFact> {
+    const { store, names } = this.journal;
+    const unleased = LeaseRow.parse({ ...origin, fencingToken: 0, leaseDeadline: 0 });
+    const last = (await this.writeLease(key, unleased)) ? undefined : await this.readLease(key);
+    const result = await this.settle(key, { ...unleased, fencingToken: last?.row.fencingToken ?? 0 }, outcome);
+    const entry = await leaderLast(store, names.epw, this.subjects.item(key));
+    if (entry !== undefined) await deleteMessage(store, names.epw, entry.seq);
+    return result;
+  }
+}
+
+/** Returns false if the write lost to another one. */
+async function succeeds(write: Promise<unknown>): Promise<boolean> {
+  try {
+    await write;
+    return true;
+  } catch (thrown) {
+    if (isConflict(thrown)) return false;
+    throw thrown;
+  }
+}

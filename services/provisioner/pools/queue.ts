@@ -1,0 +1,51 @@
+/** A pool's consumer on the work queue stream. An item stays unacknowledged until it has a result. */
+import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { apiRequest, numberIn, objectIn } from "../../../shared/broker/api.ts";
+import { newInbox } from "../../../shared/broker/connection/inbox.ts";
+import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
+import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
+import { consumerDrift, ensureConsumer } from "../../../shared/broker/streams/ensure.ts";
+import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { TakeArgs } from "../../../shared/protocol/pool/commands.ts";
+import { MAX_ITEM_BYTES } from "../../../shared/protocol/pool/records.ts";
+import { differs } from "../check/finding.ts";
+
+/** Fits the largest item with its subject and headers, and keeps a reply within the broker's `max_payload`. */
+const MAX_PULL_BYTES = MAX_ITEM_BYTES + 4096;
+/** Extra time for the broker to report the end of a pull. */
+const GRACE_MS = 1000;
+
+/** Counts the unfinished items. Throws if the consumer's settings were changed, because the count may then be wrong. */
+export async function readDepth(nc: NatsConnection, spec: ConsumerSpec): Promise<number> {
+  const inspect = () => apiRequest(nc, jsApi.consumerInfo(spec.stream, spec.name), `inspect consumer ${spec.name}`);
+  const info = await inspect().catch((thrown: unknown) => {
+    if (apiNumber(thrown) !== ApiCode.ConsumerNotFound) throw thrown;
+    return ensureConsumer(nc, spec).then(inspect);
+  });
+  const [drift] = consumerDrift(spec, objectIn(info, "config"));
+  if (drift === undefined) return numberIn(info, "num_pending") + numberIn(info, "num_ack_pending");
+  throw notExecuted(ErrorCode.FailedPrecondition, differs(`the consumer ${spec.name}`, drift), "run cotal doctor");
+}
+
+/** Waits for the first item, and returns it together with any others that are ready. */
+export function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs }: TakeArgs): Promise<Msg[]> {
+  return new Promise((resolve) => {
+    const inbox = newInbox(nc);
+    const messages: Msg[] = [];
+    const subscription = nc.subscribe(inbox, {
+      // A pulled message keeps its stored subject. Anything else is a status, which ends the pull.
+      callback: (error, message) => {
+        if (error !== null || message.subject === inbox || messages.push(message) === max) finish();
+      },
+    });
+    const finish = (): void => {
+      clearTimeout(timer);
+      subscription.unsubscribe();
+      resolve(messages);
+    };
+    const timer = setTimeout(finish, waitMs + GRACE_MS).unref();
+    const pull = { batch: max, max_bytes: MAX_PULL_BYTES, no_wait: true, expires: waitMs * 1e6 };
+    nc.publish(jsApi.next(spec.stream, spec.name), JSON.stringify(pull), { reply: inbox });
+  });
+}

@@ -1,0 +1,67 @@
+/** Answers the reserved commands `lease` and `commit`. Each request checks the worker's current grant. */
+import { LRUCache } from "lru-cache";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import type { EndpointRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
+import { factCaller } from "../../../shared/protocol/journal/facts.ts";
+import { CommitArgs, RenewArgs, type TakeAnswer, TakeArgs } from "../../../shared/protocol/pool/commands.ts";
+import { WorkerCommand, workerCapability } from "../../../shared/protocol/pool/subjects.ts";
+import { readArgs } from "../../../shared/serve/payloads.ts";
+import { type Journal, authorize } from "../journal/context.ts";
+import { type WorkerCall, commitResult, grantLease, renewLease } from "./leases.ts";
+import { Pool } from "./pool.ts";
+import { pullItems, readDepth } from "./queue.ts";
+
+/** Each can hold up to 256 KiB. */
+const MAX_REMEMBERED_ANSWERS = 64;
+const MAX_REMEMBERED_LEASES = 2048;
+
+export function workerCommands(journal: Journal): (subject: EndpointRequestSubject, args: unknown) => Promise<unknown> {
+  const recent = new LRUCache<string, Promise<TakeAnswer>>({ max: MAX_REMEMBERED_ANSWERS });
+  const granted: WorkerCall["granted"] = new LRUCache({ max: MAX_REMEMBERED_LEASES });
+
+  const take = async (call: WorkerCall, args: TakeArgs): Promise<TakeAnswer> => {
+    // Only verifies the consumer's settings.
+    await readDepth(journal.store, call.pool.consumer);
+    if (args.key === undefined) return leaseItems(call, args);
+    const key = [call.pool.ref.endpoint, args.pool, call.worker.id, call.worker.lifecycleUid, args.key].join(" ");
+    const answer = recent.get(key) ?? leaseItems(call, args);
+    recent.set(key, answer, { ttl: Math.ceil(call.settings.leaseMs / 2), noUpdateTTL: true });
+    return answer;
+  };
+
+  return async (subject, input) => {
+    const schema = subject.command === WorkerCommand.Commit ? CommitArgs : leaseSchema(input);
+    const args = readArgs(schema, input) as ReturnType<typeof schema.parse>;
+    const call = { ...(await authorizeWorker(journal, subject, args.pool)), granted };
+    if ("results" in args) return { verdicts: await Promise.all(args.results.map((each) => commitResult(call, each))) };
+    if ("renew" in args) return { verdicts: await Promise.all(args.renew.map((each) => renewLease(call, each))) };
+    return take(call, args);
+  };
+}
+
+const leaseSchema = (input: unknown) => (isObject(input) && "renew" in input ? RenewArgs : TakeArgs);
+
+async function authorizeWorker(
+  journal: Journal,
+  subject: EndpointRequestSubject,
+  name: string,
+): Promise<Omit<WorkerCall, "granted">> {
+  const { endpoint } = subject;
+  const capability = workerCapability(endpoint);
+  if ((await authorize(journal, { ...subject, id: "" }, capability)) === undefined) {
+    throw notExecuted(ErrorCode.PermissionDenied, `the caller does not have the capability ${capability}`);
+  }
+  const pool = new Pool(journal, { endpoint, pool: name });
+  const settings = await pool.settings();
+  if (settings !== undefined) return { pool, settings, worker: factCaller(subject) };
+  throw notExecuted(ErrorCode.NotFound, `${endpoint} has no pool ${name}`, "register it first; see cotal pool");
+}
+
+async function leaseItems(call: WorkerCall, args: TakeArgs): Promise<TakeAnswer> {
+  const { store, hooks } = call.pool.journal;
+  const messages = await pullItems(store, call.pool.consumer, args);
+  // An item that fails is redelivered, and must not cost the worker the other leases.
+  const leases = await Promise.all(messages.map((message) => grantLease(call, message).catch(hooks.onFault)));
+  return { leases: leases.filter((lease) => lease !== undefined), leaseMs: call.settings.leaseMs };
+}

@@ -1,0 +1,31 @@
+/** Declares work pools, and registers endpoints that consist only of pools. */
+import type { SessionOptions } from "../../client/index.ts";
+import { type CommandDeclaration, DEFAULT_CEILING } from "../../protocol/contract/declare.ts";
+import type { PoolSettings } from "../../protocol/contract/documents.ts";
+import { contractInvalid } from "../../protocol/contract/limits.ts";
+import { type HostedEndpoint, hostEndpoint } from "../host.ts";
+
+type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capability" | "admissionCeiling">;
+
+/** Declares a command whose submissions wait in a queue until a worker takes them. See `startWorker`. */
+export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {
+  const { capacity = 10_000, leaseMs = 15_000, expiryMs = 86_400_000, maxAttempts = 5 } = declaration;
+  const pool: PoolSettings = { capacity, leaseMs, expiryMs, maxAttempts };
+  return { admissionCeiling: DEFAULT_CEILING, ...declaration, pool, class: "journal", effect: "write" } as const;
+}
+
+/** Registers an endpoint that needs no running instance, because all its commands are pools. Needs `serve`. */
+export async function registerVirtualEndpoint(
+  options: SessionOptions,
+  endpoint: Pick<HostedEndpoint, "endpoint" | "clusters" | "onTrouble">,
+): Promise<void> {
+  const other = endpoint.clusters.flatMap(({ commands }) => commands).find(({ pool }) => pool === undefined);
+  if (other !== undefined) {
+    throw contractInvalid(
+      `a virtual endpoint cannot have the command ${other.name}, which needs a running instance`,
+      "declare it with definePool, or use hostEndpoint",
+    );
+  }
+  const host = await hostEndpoint(options, { ...endpoint, handlers: {} });
+  await host.drain();
+}

@@ -1,0 +1,39 @@
+/** NATS permissions for work pools (§13.5). Workers have none on the queue itself. */
+import { jsAck, jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import { spaceSubjects } from "../protocol/base/subjects.ts";
+import { endpointSubjects } from "../protocol/endpoint/grammar.ts";
+import { JOURNAL_QUEUE, factFilter } from "../protocol/journal/subjects.ts";
+import { recordFilter } from "../protocol/ledger/record-kinds.ts";
+import { WorkerCommand, workedEndpoints, workerCommandFilters } from "../protocol/pool/subjects.ts";
+import { Account, type HolderScope, type Row, pub, queueSub } from "./row.ts";
+
+const { Front: front, Store: store } = Account;
+
+export const workerRows = ({ space, holder }: HolderScope, capabilities: readonly string[]): Row[] =>
+  workedEndpoints(capabilities).flatMap((endpoint) =>
+    Object.values(WorkerCommand).map((command) =>
+      pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), "§13.5 work on the endpoint's pools"),
+    ),
+  );
+
+/** For the provisioner's journal connections. */
+export function poolOwnerRows(space: string): Row[] {
+  const { epw, bucket } = spaceNames(space);
+  const queues = [
+    spaceSubjects(space).epwAll,
+    `${jsApi.consumerCreate(epw, "*")}.>`,
+    jsApi.consumerInfo(epw, "*"),
+    jsApi.consumerList(epw),
+    jsApi.next(epw, "*"),
+    jsAck.stream(epw),
+    jsApi.messageGet(epw),
+    jsApi.messageDelete(epw),
+  ];
+  const rows = [recordFilter("lease", "status"), recordFilter("reserved")].map((key) => kvKey(bucket.records, key));
+  return [
+    ...workerCommandFilters(space).map((filter) => queueSub(front, filter, JOURNAL_QUEUE, "§13.5 answer workers")),
+    ...queues.map((subject) => pub(store, subject, "§13.5 run the queues of work pools")),
+    ...[...rows, factFilter(space, "wrk")].map((subject) => pub(store, subject, "§13.5 write leases and results")),
+  ];
+}
