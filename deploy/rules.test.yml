@@ -478,6 +478,34 @@ tests:
               summary: Timers in main cannot be scheduled or expired
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalStreamsUnavailable
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_unhealthy_streams{space="main", state="unavailable"}', values: "20x10" }
+      - { series: 'cotal_provisioner_unhealthy_streams{space="lab", state="unavailable"}', values: "0x6 20x3" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalStreamsUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main }
+            exp_annotations:
+              summary: The broker cannot serve some streams of main
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalReplicaMissing
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_unhealthy_streams{space="main", state="degraded"}', values: "20x10" }
+      - { series: 'cotal_provisioner_unhealthy_streams{space="lab", state="degraded"}', values: "0x6 20x3" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalReplicaMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A broker server is not storing its replicas of main
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   # Just above and below the threshold of 350 MiB (367 million bytes), and a short burst.
   - name: CotalMemory
     interval: 15s

@@ -23,6 +23,21 @@ groups:
         annotations:
           summary: "Health check {{ $labels.check }} is failing on {{ $labels.job }} {{ $labels.instance }}; see /readyz"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalStreamsUnavailable
+        expr: min by (space) (cotal_provisioner_unhealthy_streams{state="unavailable"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The broker cannot serve some streams of {{ $labels.space }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalReplicaMissing
+        # A provisioner that is connected to a partitioned server reports the streams as unavailable, not degraded.
+        expr: max by (space) (cotal_provisioner_unhealthy_streams) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A broker server is not storing its replicas of {{ $labels.space }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalNoPlane
         expr: sum by (space) (cotal_auth_plane_held) != 1
         for: 1m

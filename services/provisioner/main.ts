@@ -2,6 +2,7 @@
 import { runService } from "../../shared/service/run.ts";
 import { provisionerConfig } from "./config.ts";
 import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
+import { streamHealthMetric } from "./stream-health.ts";
 import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
 import { journalTelemetry } from "./journal/telemetry.ts";
@@ -12,6 +13,7 @@ void runService("provisioner", provisionerConfig, (context) => {
   const telemetry = recordTelemetry(context);
   const timers = timerTelemetry(context);
   const journal = journalTelemetry(context);
+  const streamHealth = streamHealthMetric(context.metrics);
   if (mode === "open") context.log.warn("The broker is open: clients are not authenticated and have full access");
   if (replicas === 2) {
     context.log.warn("COTAL_REPLICAS=2 is not supported, so new spaces get one replica", {
@@ -24,6 +26,7 @@ void runService("provisioner", provisionerConfig, (context) => {
       ...telemetry(scope.space),
       timers: timers(scope.space),
       journal: journal(scope.space),
+      onStreamHealth: streamHealth(scope.space),
       replicas: replicas === 3 ? 3 : 1,
       serveSeconds: limitLifetime(serveSeconds),
     });

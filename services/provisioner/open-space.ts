@@ -19,7 +19,7 @@ import { createIdentity } from "../../shared/service/identity.ts";
 import { joinOpenSpace, leaseInstance, summarise } from "../../shared/service/join.ts";
 import { taskConnector } from "../../shared/service/ledger.ts";
 import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
 import { applyUpgrades } from "../../shared/service/upgrade.ts";
 import type { Authority, SpaceContext } from "./context.ts";
 import { serveProvisioner } from "./endpoint.ts";
@@ -29,12 +29,14 @@ import type { RecordWriterHooks } from "./record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, setUpSettings, setUpStreams } from "./setup.ts";
+import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { serveJournal } from "./journal/journal.ts";
 import type { JournalHooks } from "./journal/telemetry.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   readonly onRewind: RepairDeps["onRewind"];
+  readonly onStreamHealth?: StreamHealthListener;
   readonly timers?: TimerHooks;
   readonly journal: JournalHooks;
   readonly replicas: 1 | 3;
@@ -74,6 +76,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const cleaner: Authority["cleaner"] = (target) => connectForTask("cleaner", "deprovisioner", { target });
   const claimant = { holder: incarnation.instanceId, principal: dotForm(me.principal) };
   watchConsumers(scope, { ...base, claimant, cleaner, onRewind: options.onRewind });
+  if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
 
   const front = await connect("front", await credential("provisioner", identity.front, incarnation));
   // The operator's commands are served on a connection of their own, named `desk`.
@@ -114,6 +117,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
   logDrift(scope, drift);
   const claimant = { holder: instance.incarnation.instanceId, principal: dotForm(instance.me.principal) };
   watchConsumers(scope, { ...base, claimant, onRewind: options.onRewind });
+  if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
   const context: SpaceContext = {
     ...base,
     purger: undefined,

@@ -13,6 +13,7 @@ import { goals } from "./goals.ts";
 import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
+import { missingReplicas } from "./replicas.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { overdueTimers } from "./timers.ts";
 import { pools } from "./pools.ts";
@@ -28,6 +29,7 @@ const CHECKED = [
   "role queues",
   "goals",
   "stream rollbacks",
+  "stream replicas",
   "record writer",
   "timers",
   "protocol of what serves",
@@ -59,6 +61,7 @@ export async function check(context: SpaceContext) {
     foreignProtocols(context),
     endpointGates(context.serving, brokerNow()),
     disk(context),
+    missingReplicas(context),
   ]);
   const findings = [
     ...drift.map((difference) => driftFinding(context.space, difference)),

@@ -1,0 +1,83 @@
+/**
+ * Finds streams that do not answer or have lost a replica. A cluster keeps working with one server stopped, cut off or
+ * out of disk space, so no other check fails until a second server does.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { z } from "zod";
+import { pause } from "../../shared/async/wait.ts";
+import { apiRequest } from "../../shared/broker/api.ts";
+import { spaceStreams } from "../../shared/broker/streams/resources.ts";
+import type { Metrics } from "../../shared/daemon/metrics.ts";
+import { jsApi } from "../../shared/protocol/base/broker-subjects.ts";
+
+export type StreamHealth = {
+  readonly isAvailable: boolean;
+  /** The names of the servers whose replicas are out of contact with the leader. */
+  readonly missing: readonly string[];
+};
+export type StreamHealthListener = (streams: readonly StreamHealth[]) => void;
+
+const SAMPLE_MS = 15_000;
+/** A leader sends a heartbeat every second. */
+const MAX_SILENCE_NS = 10e9;
+
+const Replica = z.object({
+  name: z.string(),
+  current: z.boolean(),
+  offline: z.boolean().default(false),
+  /** Nanoseconds since its last reply, or 0 if it has never replied to this leader. */
+  active: z.number(),
+});
+const StreamInfo = z.object({
+  cluster: z.object({ leader: z.string().optional(), replicas: z.array(Replica).default([]) }).optional(),
+});
+
+/** `current` alone is not enough, because it is also false for a working replica that is a few messages behind. */
+const isMissing = ({ current, offline, active }: z.infer<typeof Replica>): boolean =>
+  offline || active > MAX_SILENCE_NS || (active === 0 && !current);
+
+const UNAVAILABLE: StreamHealth = { isAvailable: false, missing: [] };
+
+/** Interprets a `STREAM.INFO` response. */
+export function streamHealth(info: unknown): StreamHealth {
+  const { leader, replicas = [] } = StreamInfo.parse(info).cluster ?? {};
+  if (replicas.length > 0 && !leader) return UNAVAILABLE;
+  return { isAvailable: true, missing: replicas.filter(isMissing).map(({ name }) => name) };
+}
+
+/** Never rejects. */
+export function readStreamHealth(store: NatsConnection, space: string): Promise<StreamHealth[]> {
+  return Promise.all(
+    spaceStreams(space, { replicas: 1 }).map(({ name }) =>
+      apiRequest(store, jsApi.streamInfo(name), `inspect stream ${name}`)
+        .then(streamHealth)
+        .catch(() => UNAVAILABLE),
+    ),
+  );
+}
+
+/** Samples until `signal` aborts. It first reports no problems, because the provisioner has just read every stream. */
+export async function watchStreamHealth(
+  { store, space }: { readonly store: NatsConnection; readonly space: string },
+  report: StreamHealthListener,
+  signal: AbortSignal,
+): Promise<void> {
+  let streams: StreamHealth[] = [];
+  while (!signal.aborted) {
+    report(streams);
+    await pause(SAMPLE_MS, signal);
+    if (!signal.aborted) streams = await readStreamHealth(store, space);
+  }
+}
+
+export function streamHealthMetric(metrics: Metrics): (space: string) => StreamHealthListener {
+  const gauge = metrics.gauge({
+    name: `${metrics.prefix}unhealthy_streams`,
+    help: "Streams and buckets that are `unavailable`, or `degraded` because a replica is missing.",
+    labels: ["space", "state"],
+  });
+  return (space) => (streams) => {
+    gauge.set({ space, state: "unavailable" }, streams.filter(({ isAvailable }) => !isAvailable).length);
+    gauge.set({ space, state: "degraded" }, streams.filter(({ missing }) => missing.length > 0).length);
+  };
+}

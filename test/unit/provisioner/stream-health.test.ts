@@ -1,0 +1,19 @@
+/** Which `STREAM.INFO` responses count as a missing replica or an unavailable stream. */
+import { expect, test } from "vitest";
+import { streamHealth } from "../../../services/provisioner/stream-health.ts";
+
+test.each([
+  ["is up to date", { current: true, active: 5e7 }, []],
+  ["is a few messages behind", { current: false, active: 5e7, lag: 3 }, []],
+  ["has shut down", { current: false, offline: true, active: 5e7 }, ["b"]],
+  ["has stopped replying", { current: true, active: 11e9 }, ["b"]],
+  ["has never replied to a new leader", { current: false, active: 0, lag: 152 }, ["b"]],
+])("a replica that %s", (_, replica, missing) => {
+  const cluster = { leader: "a", replicas: [{ name: "b", ...replica }] };
+  expect(streamHealth({ cluster })).toEqual({ isAvailable: true, missing });
+});
+
+test("only a replicated stream needs a leader", () => {
+  expect(streamHealth({}).isAvailable).toBe(true);
+  expect(streamHealth({ cluster: { replicas: [{ name: "b", current: false, active: 0 }] } }).isAvailable).toBe(false);
+});
