@@ -97,12 +97,13 @@ services:
     ports: ["${COTAL_BROKER_PUBLISH:-127.0.0.1:4222}:4222"]
     volumes:
       - ./nats-server.conf:/etc/nats/nats-server.conf:ro
+      - ./deploy/broker-health.sh:/etc/nats/health.sh:ro
       - broker-trust:/etc/nats/trust:ro
       - broker-data:/data
     depends_on:
       trust: { condition: service_completed_successfully }
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:8222/healthz"]
+      test: [CMD, sh, /etc/nats/health.sh]
       interval: 15s
       timeout: 5s
       start_period: 60s
