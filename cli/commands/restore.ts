@@ -32,7 +32,7 @@ import { type Target, stateOf } from "../connection/target.ts";
 import { table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
 
-type RestoreOptions = { readonly port?: number; readonly replicas?: number };
+type RestoreOptions = { readonly port?: number; readonly replicas?: number; readonly wait: boolean };
 
 export function registerRestore(program: Command): void {
   const command = program
@@ -44,7 +44,8 @@ export function registerRestore(program: Command): void {
       "broker port, if no broker is running in the state directory",
       wholeNumber("--port", 1, 65_535),
     )
-    .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", wholeNumber("--replicas", 1, 3));
+    .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", wholeNumber("--replicas", 1, 3))
+    .option("--no-wait", "do not wait for the services to open the space");
   handle<RestoreOptions>(command, restore);
 }
 
@@ -68,6 +69,7 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   try {
     if (options.server !== undefined || livePlane(state) !== undefined) {
       printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
+      if (!options.wait) return Exit.Done;
       return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);
     }
     const port = options.port ?? readSavedSettings(state)?.port ?? DEFAULT_PORT;

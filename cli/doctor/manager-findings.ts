@@ -16,7 +16,10 @@ export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): P
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
   const findings = unreachable.map((id) =>
-    warning(`manager ${id} does not answer`, "start it, or remove its agents with cotal despawn --force"),
+    warning(
+      `manager ${id} does not answer`,
+      "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
+    ),
   );
   const counts = [
     [
