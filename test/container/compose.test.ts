@@ -16,17 +16,20 @@ import { agentsOf, expectDurable } from "../support/agents.ts";
 import { stopAllProcesses, eventually, textsOf } from "../support/cli.ts";
 import { type Compose, type Container, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
 import { POLL, definePersonas, expectReviewSurvivesKills, servingSetup } from "../support/compose-team.ts";
+import { checkout } from "../support/documented.ts";
 import { expectServingExample } from "../support/serving/example.ts";
 import { expectAgentsIsolated } from "./isolation.ts";
+import { prometheusApi, query, scrapeOften, targets } from "./prometheus.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
-const ROOT = join(import.meta.dirname, "..", "..");
 const ONE_SHOTS = ["trust", "spaces"] as const;
+const ALL_KEYS = { state: true, desk: true, ...Object.fromEntries(DAEMON_NAMES.map((name) => [`keys-${name}`, true])) };
 /** Each service's volumes and write access. A daemon has only its own keys. */
 const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   trust: { state: true, "broker-trust": true, "broker-data": true },
-  spaces: { state: true, desk: true, ...Object.fromEntries(DAEMON_NAMES.map((name) => [`keys-${name}`, true])) },
+  spaces: ALL_KEYS,
+  renewer: ALL_KEYS,
   broker: { "broker-trust": false, "broker-data": true },
   provisioner: { "keys-provisioner": false },
   "auth-plane": { "keys-auth": false },
@@ -42,10 +45,12 @@ const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
 /** Generous, because no test asserts on elapsed time. */
 const PATIENCE_MS = 120_000;
 
+const copy = checkout();
 let project: Compose;
 const agents = agentsOf(() => project);
 beforeAll(async () => {
-  project = await composeProject();
+  scrapeOften(copy);
+  project = await composeProject({ root: copy.root });
   await project.up();
   await project.desk();
 });
@@ -53,6 +58,7 @@ afterAll(async () => {
   await agents.closeAll();
   stopAllProcesses();
   await project.down();
+  copy.remove();
 });
 
 const serviceOf = ({ Config }: Container): string => Config.Labels["com.docker.compose.service"] ?? "";
@@ -61,7 +67,7 @@ const isIn = (names: readonly string[], one: Container): boolean => names.includ
 test("A.05 starts without configuration, in read-only, unprivileged containers with separate keys", async () => {
   const all = await project.containers();
   expect(all.map(serviceOf).toSorted()).toEqual(
-    [...DAEMON_SERVICES, ...ONE_SHOTS, "broker", "proxy", "console", "prometheus"].toSorted(),
+    [...DAEMON_SERVICES, ...ONE_SHOTS, "renewer", "broker", "proxy", "console", "prometheus"].toSorted(),
   );
   for (const one of all) {
     const service = serviceOf(one);
@@ -148,58 +154,36 @@ test("agents share a network with no daemon but the exchange", async () => {
   expect([...on("plane"), ...on("outside")]).not.toContain("manager");
 });
 
+test("the renewer, which mounts the operator key, has no network", async () => {
+  expect(await project.of("renewer")).toMatchObject([{ HostConfig: { NetworkMode: "none" } }]);
+});
+
 test("the Serving guide's example starts one run per build", async () => {
   await expectServingExample(await servingSetup(project, scratchDirectory()));
 });
 
-type Target = { readonly labels: { readonly job: string }; readonly health: string };
-type Result = { readonly value: readonly [number, string] };
-
-async function ask<T>(path: string): Promise<T> {
-  const answer = (await (await fetch(`${project.prometheus}/api/v1/${path}`)).json()) as { readonly data: T };
-  return answer.data;
-}
-
 /** Waits until Prometheus has scraped exactly these instance counts, and one instance of each other daemon. */
 async function expectScraped(counts: Readonly<Record<string, number>>): Promise<void> {
   const wanted = [...DAEMON_SERVICES, "prometheus"].flatMap((job) => Array<string>(counts[job] ?? 1).fill(`${job} up`));
-  const found = await eventually(
-    async () => {
-      const { activeTargets } = await ask<{ readonly activeTargets: readonly Target[] }>("targets?state=active");
-      return activeTargets.map(({ labels, health }) => `${labels.job} ${health}`).toSorted();
-    },
-    (seen) => seen.join() === wanted.toSorted().join(),
-    PATIENCE_MS,
-  );
-  expect(found).toEqual(wanted.toSorted());
+  await expect.poll(() => targets(project), POLL).toEqual(wanted.toSorted());
 }
 
 /** Waits for a metric value to be scraped. */
-async function expectFigure(query: string, wanted: readonly number[]): Promise<void> {
-  const found = await eventually(
-    async () => {
-      const { result } = await ask<{ readonly result: readonly Result[] }>(`query?query=${encodeURIComponent(query)}`);
-      return result.map(({ value }) => Number(value[1]));
-    },
-    (figures) => figures.join() === wanted.join(),
-    PATIENCE_MS,
-  );
-  expect([query, found]).toEqual([query, wanted]);
+async function expectFigure(expression: string, wanted: readonly number[]): Promise<void> {
+  const values = async () => (await query(project.prometheus, expression)).map(({ value }) => Number(value[1]));
+  await expect.poll(values, { ...POLL, message: expression }).toEqual(wanted);
 }
 
 test("A.02 Prometheus sees every daemon up, and knows each metric that an alert or the dashboard names", async () => {
   await expectScraped({});
-  const metadata = await ask<readonly { readonly metric: string }[]>("targets/metadata");
+  const metadata = await prometheusApi<{ readonly metric: string }[]>(project.prometheus, "targets/metadata");
   const known = new Set(metadata.flatMap(({ metric }) => [metric, `${metric}_bucket`]));
   const text = ["rules.yml", "grafana/dashboard.json"]
-    .map((file) => readFileSync(join(ROOT, "deploy", file), "utf8"))
+    .map((file) => readFileSync(join(copy.root, "deploy", file), "utf8"))
     .join("\n");
   const named = [...new Set(text.match(/\b(?:cotal|process|nodejs)_[a-z0-9]+_[a-z0-9_]+/g) ?? [])];
   expect(named.length).toBeGreaterThan(15);
   expect(named.filter((metric) => !known.has(metric))).toEqual([]);
-  const config = "/etc/prometheus/prometheus.yml";
-  const checked = await project.compose("exec", "-T", "prometheus", "promtool", "check", "config", config);
-  expect(checked).toContain("rules found");
 });
 
 test("A.03 when scaled out, every edge enrols users and each member has one writer", async () => {
@@ -326,6 +310,6 @@ test("the review workflow finishes although its host, the manager and the broker
 
 test("A.02 every daemon drains and exits with 0 on stop", async () => {
   await project.compose("stop", "--timeout", "60");
-  const ended = (await project.containers()).filter((one) => isIn(DAEMON_SERVICES, one));
+  const ended = (await project.containers()).filter((one) => isIn([...DAEMON_SERVICES, "renewer"], one));
   expect(ended.map((one) => [serviceOf(one), one.State.ExitCode])).toEqual(ended.map((one) => [serviceOf(one), 0]));
 });

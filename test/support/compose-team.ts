@@ -16,6 +16,14 @@ export const POLL = { timeout: 180_000, interval: 250 };
 export const inManager = (project: Compose, script: string, ...args: string[]): Promise<string> =>
   project.compose("exec", "-T", "manager", "sh", "-ec", script, "sh", ...args);
 
+/** Runs `cotal doctor` in its container, and returns its output whether or not it finds problems. */
+export const doctor = (project: Compose): Promise<string> =>
+  project.shell("docker compose run --rm --no-deps cli doctor || [ $? = 5 ]");
+
+export async function expectCleanDoctor(project: Compose, timeout = POLL.timeout): Promise<void> {
+  await expect.poll(() => doctor(project), { timeout, interval: 3000 }).toMatch(/^No problems found/);
+}
+
 export async function definePersonas(owner: Session, preset: string): Promise<void> {
   for (const name of ["coder", "reviewer"])
     await agentsOf(owner).definePersona(name, `---\nagent: ${preset}\n---\nYou are the ${name}.\n`);
@@ -41,6 +49,26 @@ export async function expectReviewCompletes(owner: Session, runId: string): Prom
   const output = { approved: true, rounds: 1, summary: expect.stringMatching(/implement this task/i) as unknown };
   await expect.poll(() => runs.get(runId), POLL).toMatchObject({ state: "completed", stopping: false, output });
   await expect.poll(() => agentsOf(owner).list({ run: runId }), POLL).toMatchObject({ agents: [] });
+}
+
+/** Starts a run that waits at a checkpoint and then needs its agent again. */
+export async function startWaitingRun(owner: Session): Promise<string> {
+  const source = `const agent = await spawn("reviewer");
+await checkpoint("go", "Continue?", { timeout: "1d" });
+cotal.output((await turn(agent, { name: "after", prompt: "still here" })).note);`;
+  const { runId } = await runsOf(owner).start({ source });
+  await expect.poll(() => stepsOf(owner, runId), POLL).toEqual(["spawn ok", "checkpoint pending"]);
+  return runId;
+}
+
+/** Answers the checkpoint of `startWaitingRun`, and returns the agent's reply. */
+export async function finishWaitingRun(owner: Session, runId: string): Promise<unknown> {
+  const runs = runsOf(owner);
+  await expect.poll(() => runs.answer(runId), POLL).toBeDefined();
+  await expect.poll(() => runs.get(runId), POLL).toHaveProperty("endedAt");
+  const { state, output, error } = await runs.get(runId);
+  expect({ state, error }).toEqual({ state: "completed" });
+  return output;
 }
 
 /** Kills every instance of a service and waits until Docker has restarted them. */

@@ -12,17 +12,21 @@ import { runsOf } from "../../../shared/client/runs/index.ts";
 import agentPackages from "../../agents/package.json" with { type: "json" };
 import { modelEnvironment } from "../../agents/team-model.ts";
 import { agentsOf } from "../../support/agents.ts";
-import { textsOf } from "../../support/cli.ts";
+import { type Item, textsOf } from "../../support/cli.ts";
 import {
   POLL,
+  doctor,
   expectAwaitingApproval,
+  expectCleanDoctor,
   expectReviewCompletes,
   expectReviewSurvivesKills,
+  finishWaitingRun,
   servingSetup,
   startReview,
+  startWaitingRun,
 } from "../../support/compose-team.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";
-import { blockWith, checkout, commandsOf } from "../../support/documented.ts";
+import { blockWith, checkout } from "../../support/documented.ts";
 import { type ExampleSetup, expectServingExample } from "../../support/serving/example.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
@@ -66,10 +70,9 @@ afterAll(async () => {
   place.remove();
 });
 
-const run = (commands: string, exitCode = 0): Promise<string> =>
+const run = (commands: string): Promise<string> =>
   project.shell(
     commands.replaceAll(/(?<=-v |[<>] )\/backups/g, backups).replaceAll("nats://127.0.0.1:4222", project.server),
-    exitCode,
   );
 
 /** Returns the last of the `count` replies. */
@@ -105,8 +108,7 @@ async function restoreOnNewVolumes(beforeStart = "true"): Promise<void> {
   await sessions.closeAll();
   await run("docker compose down --volumes");
   await run(beforeStart);
-  for (const command of commandsOf(blockWith("operations/backup.md", "spaces cotal restore")))
-    await run(command, command.includes("cotal restore") ? 3 : 0);
+  await run(blockWith("operations/backup.md", "spaces cotal restore"));
   await project.desk();
 }
 
@@ -128,19 +130,39 @@ async function restartApplication(owner: string): Promise<void> {
   });
 }
 
-/** Needs its agent again after the checkpoint. */
-const LATER_TURN = `const agent = await spawn("reviewer");
-await checkpoint("go", "Continue?", { timeout: "1d" });
-cotal.output((await turn(agent, { name: "after", prompt: "still here" })).note);`;
+/** What the backup contains. */
+let saved: { readonly review: string; readonly waiting: string; readonly completed: Item[] };
+
+/** Follows the manual's steps after a restore, until all work has finished and `doctor` finds nothing. */
+async function expectWorkFinishes(): Promise<void> {
+  const { review, waiting, completed } = saved;
+  const owner = await sessions.as("cli");
+  const runs = runsOf(owner);
+  const findings = await doctor(project);
+  expect(findings).toContain("com.example.builds, which is not registered");
+  for (const id of [review, waiting]) {
+    expect(findings).toContain(`run ${id}`);
+    expect(await runs.get(id)).toMatchObject({ state: "paused" });
+    await runs.resume(id);
+  }
+  expect(await finishWaitingRun(owner, waiting)).toBe("STILL HERE");
+  await expectReviewCompletes(owner, review);
+  await expect.poll(() => managedAgents(owner).list(), POLL).toMatchObject({ agents: [{ name: "coder" }] });
+  await restartApplication((await managedAgents(owner).get("coder")).owner);
+  expect(await operation("4711")).toEqual(completed);
+  await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "completed" }]);
+  await expectCleanDoctor(project);
+  await sessions.closeAll();
+}
 
 test("A.07 agents, waiting runs and Serving operations are restored on new volumes, and finish", async () => {
-  const before = await sessions.as("cli");
-  const review = await startReview(before);
-  await expectAwaitingApproval(before, review);
-  const { runId } = await runsOf(before).start({ source: LATER_TURN });
-  await expect.poll(async () => (await runsOf(before).steps(runId)).steps, POLL).toHaveLength(2);
-  const completed = await operation("4711");
-  const sending = project.start("serving", "send", "4712", "d670460", ...callerFiles);
+  const owner = await sessions.as("cli");
+  const review = await startReview(owner);
+  await expectAwaitingApproval(owner, review);
+  saved = { review, waiting: await startWaitingRun(owner), completed: await operation("4711") };
+  // The operation's deadline must outlast both restores.
+  await project.json("serving", "publish", "builds", "com.example.builds", "--max-wait", "2h");
+  const sending = project.start("serving", "send", "4712", "d670460", "--timeout", "1h", ...callerFiles);
   await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "pending" }]);
   sending.process.kill("SIGKILL");
   await run(blockWith("operations/backup.md", "spaces cotal backup"));
@@ -148,26 +170,12 @@ test("A.07 agents, waiting runs and Serving operations are restored on new volum
 
   await restoreOnNewVolumes();
 
-  const owner = await sessions.as("cli");
-  const runs = runsOf(owner);
-  for (const id of [review, runId]) {
-    expect(await runs.get(id)).toMatchObject({ state: "paused" });
-    await runs.resume(id);
-  }
-  await expect.poll(() => runs.answer(runId), POLL).toBeDefined();
-  await expectReviewCompletes(owner, review);
-  await expect.poll(() => runs.get(runId), POLL).toHaveProperty("endedAt");
-  const { state, output, error } = await runs.get(runId);
-  expect({ state, output, error }).toEqual({ state: "completed", output: "STILL HERE" });
-  await expect.poll(() => managedAgents(owner).list(), POLL).toMatchObject({ agents: [{ name: "coder" }] });
-  await restartApplication((await managedAgents(owner).get("coder")).owner);
-  expect(await operation("4711")).toEqual(completed);
-  await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "completed" }]);
-  await sessions.closeAll();
+  await expectWorkFinishes();
   expect(await askCoder("hello")).toContain("HELLO");
 });
 
-test("with a copy of the manager's volumes, a restored agent keeps its conversation", async () => {
+test("with a copy of the manager's volumes, a restored agent also keeps its conversation", async () => {
   await restoreOnNewVolumes(blockWith("operations/backup.md", "tar -x"));
+  await expectWorkFinishes();
   expect(await askCoder("recall")).toContain("answer by tool");
 });

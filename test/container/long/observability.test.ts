@@ -5,12 +5,16 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { scratchDirectory } from "../../compat/release.ts";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/cli.ts";
+import { POLL, definePersonas, finishWaitingRun, servingSetup, startWaitingRun } from "../../support/compose-team.ts";
 import { type Compose, DAEMON_SERVICES, composeProject } from "../../support/compose.ts";
 import { checkout, documentedCommand } from "../../support/documented.ts";
 import { freePort } from "../../support/nats-server.ts";
+import { expectServingExample } from "../../support/serving/example.ts";
 import { take } from "../../support/sessions.ts";
+import { prometheusApi, query, scrapeOften, targets } from "../prometheus.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
@@ -33,6 +37,7 @@ beforeAll(async () => {
   grafana = `127.0.0.1:${await freePort()}`;
   const files = "docker-compose.yml:deploy/observability.yml";
   writeFileSync(join(place.root, ".env"), `COMPOSE_FILE=${files}\nCOTAL_GRAFANA_PUBLISH=${grafana}\n`);
+  scrapeOften(place);
   project = await composeProject({ root: place.root });
   await project.compose("build");
   const images = (await project.compose("config", "--images")).split("\n");
@@ -76,13 +81,6 @@ function isHere(image: string): boolean {
   return false;
 }
 
-async function ask<T>(base: string, path: string): Promise<T> {
-  const answer = await fetch(`${base}/api/v1/${path}`);
-  const { data } = (await answer.json()) as { readonly data: T };
-  return data;
-}
-
-type Target = { readonly labels: { readonly job: string }; readonly health: string; readonly lastError: string };
 type Rules = {
   readonly groups: readonly {
     readonly rules: readonly { readonly name: string; readonly health: string; readonly lastError?: string }[];
@@ -91,27 +89,11 @@ type Rules = {
 
 test("A.02 every target of the overlay is up, and every rule is evaluated without an error", async () => {
   const wanted = [...DAEMON_SERVICES, "prometheus", ...(without.includes("broker-exporter") ? [] : ["broker"])];
-  const scraped = await eventually(
-    async () => {
-      const { activeTargets } = await ask<{ readonly activeTargets: readonly Target[] }>(
-        project.prometheus,
-        "targets?state=active",
-      );
-      const seen = activeTargets.filter(({ labels }) => labels.job !== "broker" || wanted.includes("broker"));
-      return seen.map(({ labels, health }) => `${labels.job} ${health}`).toSorted();
-    },
-    (seen) =>
-      seen.join() ===
-      wanted
-        .map((job) => `${job} up`)
-        .toSorted()
-        .join(),
-    PATIENCE_MS,
-  );
-  expect(scraped).toEqual(wanted.map((job) => `${job} up`).toSorted());
+  const scraped = async () => (await targets(project)).filter((target) => target !== "broker down");
+  await expect.poll(scraped, POLL).toEqual(wanted.map((job) => `${job} up`).toSorted());
   const named = readFileSync(join(place.root, "deploy", "rules.yml"), "utf8").match(/alert: \w+/g) ?? [];
   const rules = await eventually(
-    async () => (await ask<Rules>(project.prometheus, "rules")).groups.flatMap((group) => group.rules),
+    async () => (await prometheusApi<Rules>(project.prometheus, "rules")).groups.flatMap((group) => group.rules),
     (all) => all.length === named.length && all.every(({ health }) => health !== "unknown"),
     PATIENCE_MS,
   );
@@ -126,33 +108,28 @@ const dashboard = JSON.parse(
   readFileSync(join(place.root, "deploy", "grafana", "dashboard.json"), "utf8"),
 ) as Dashboard;
 
-/** Panels that are empty in a healthy space: rejections and verified disconnects. */
-const RARE: readonly string[] = ["Rejected and failed requests", "Connection scans"];
+/** Queries that are empty in a healthy space. They must still be valid. */
+const FAULTS_ONLY = /_(?:faults|crashes|takeovers|failed_calls|restarts)_total|result!="ok"|== 0/;
+/** Shows zero in place of "No data", which would also hide a wrong name or label. */
+const FALLBACK = " or on () vector(0)";
 
 /** Queries that should have a series but do not. */
 async function emptyOf(base: string): Promise<string[]> {
-  const queries = dashboard.panels
-    .filter(({ title }) => !RARE.includes(title))
-    .flatMap(({ title, targets }) => targets.map(({ expr }) => [title, expr.replaceAll("$space", ".*")] as const));
-  const found = await Promise.all(
-    queries.map(async ([title, expr]) => {
-      const { result } = await ask<{ readonly result: readonly object[] }>(
-        base,
-        `query?query=${encodeURIComponent(expr)}`,
-      );
-      return result.length === 0 ? [`${title}: ${expr}`] : [];
-    }),
-  );
-  return found.flat();
+  const empty: string[] = [];
+  for (const { expr } of dashboard.panels.flatMap((panel) => panel.targets)) {
+    const expression = expr.replaceAll("$space", "main");
+    await query(base, expression);
+    if (!FAULTS_ONLY.test(expr) && (await query(base, expression.replace(FALLBACK, ""))).length === 0) empty.push(expr);
+  }
+  return empty;
 }
 
 test("A.02 each query of the dashboard has a series, in Grafana too where there is one", async () => {
-  const empty = await eventually(
-    () => emptyOf(project.prometheus),
-    (queries) => queries.length === 0,
-    PATIENCE_MS,
-  );
-  expect(empty).toEqual([]);
+  const owner = await agents.as("cli");
+  await definePersonas(owner, "scripted");
+  await finishWaitingRun(owner, await startWaitingRun(owner));
+  await expectServingExample(await servingSetup(project, scratchDirectory()));
+  await expect.poll(() => emptyOf(project.prometheus), { timeout: 60_000, interval: 2000 }).toEqual([]);
   if (without.includes("grafana")) return;
   const served = await eventually(
     () => fetch(`http://${grafana}/api/dashboards/uid/${dashboard.uid}`).catch(() => undefined),

@@ -31,7 +31,8 @@ test("A.03 one command upgrades the first release under traffic, adds daemons an
   await project.shell(blockWith("operations/upgrade.md", "docker compose up -d --build"));
 
   const healthy = { RestartCount: 0, State: { Health: { Status: "healthy" } } };
-  for (const service of DAEMON_SERVICES) await expect.poll(() => project.of(service), POLL).toMatchObject([healthy]);
+  for (const service of [...DAEMON_SERVICES, "renewer"])
+    await expect.poll(() => project.of(service), POLL).toMatchObject([healthy]);
   await traffic.waitForAcks(50);
   await expect.poll(() => readBackIds(member), POLL).toBeDefined();
   expect(compare(await traffic.settle(() => readBackIds(member)))).toMatchObject(NOTHING_LOST);

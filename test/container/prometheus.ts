@@ -1,0 +1,41 @@
+/** Queries a compose project's Prometheus, and shortens its intervals in a copy of the repository. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Compose } from "../support/compose.ts";
+import type { Checkout } from "../support/documented.ts";
+
+export type Series = { readonly metric: Readonly<Record<string, string>>; readonly value: readonly [number, string] };
+type Target = { readonly labels: { readonly job: string }; readonly health: string };
+
+function replaceIn({ root }: Checkout, file: string, pattern: RegExp, replacement: string): void {
+  const path = join(root, "deploy", file);
+  writeFileSync(path, readFileSync(path, "utf8").replaceAll(pattern, replacement));
+}
+
+/** Otherwise a test waits up to half a minute for each new instance or value. */
+export function scrapeOften(copy: Checkout): void {
+  for (const file of ["prometheus.yml", "prometheus-broker.yml"])
+    replaceIn(copy, file, /(?<=_(?:interval|timeout): )\d+s/g, "2s");
+}
+
+/** Shortens the delay of the one-minute alerts. rules.test.ts checks the real delays. */
+export const alertSooner = (copy: Checkout): void => replaceIn(copy, "rules.yml", /for: 1m$/gm, "for: 20s");
+
+export async function prometheusApi<T>(base: string, path: string): Promise<T> {
+  const response = await fetch(`${base}/api/v1/${path}`);
+  if (!response.ok) throw new Error(`${decodeURIComponent(path)}: ${await response.text()}`);
+  return ((await response.json()) as { readonly data: T }).data;
+}
+
+export const query = async (base: string, expression: string): Promise<Series[]> =>
+  (await prometheusApi<{ result: Series[] }>(base, `query?query=${encodeURIComponent(expression)}`)).result;
+
+/** Each scraped instance, such as `delivery up`, in sorted order. */
+export async function targets({ prometheus }: Compose): Promise<string[]> {
+  const { activeTargets } = await prometheusApi<{ activeTargets: Target[] }>(prometheus, "targets?state=active");
+  return activeTargets.map(({ labels, health }) => `${labels.job} ${health}`).toSorted();
+}
+
+/** The names of the alerts that an expression over `ALERTS` selects. */
+export const alerts = async ({ prometheus }: Compose, expression = 'ALERTS{alertstate="firing"}'): Promise<string[]> =>
+  (await query(prometheus, expression)).map(({ metric }) => metric["alertname"] ?? "");
