@@ -45,6 +45,14 @@ x-space: &space
   NO_PROXY: ${NO_PROXY:-${no_proxy:-}}
   NODE_EXTRA_CA_CERTS: &extra-ca ${NODE_EXTRA_CA_CERTS:+/etc/cotal/extra-ca.pem}
 
+x-tracing: &tracing
+  OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
+  OTEL_EXPORTER_OTLP_PROTOCOL: ${OTEL_EXPORTER_OTLP_PROTOCOL:-}
+  OTEL_EXPORTER_OTLP_HEADERS: ${OTEL_EXPORTER_OTLP_HEADERS:-}
+  OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-}
+  OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-}
+  OTEL_RESOURCE_ATTRIBUTES: ${OTEL_RESOURCE_ATTRIBUTES:-}
+
 x-auth: &auth
   <<: *space
   COTAL_AUTH_KEYS: /keys/{space}
@@ -206,7 +214,7 @@ services:
     <<: *daemon
     command: [node, --max-semi-space-size=8, services/workflow/main.ts]
     environment:
-      <<: *space
+      <<: [*space, *tracing]
       COTAL_WORKFLOW_KEYS: /keys/{space}
       COTAL_WORKFLOW_RETENTION_DAYS: ${COTAL_WORKFLOW_RETENTION_DAYS:-}
       # See launcher/daemon-memory.ts.
@@ -233,7 +241,7 @@ services:
     <<: *daemon
     command: [node, --max-semi-space-size=4, services/manager/main.ts]
     environment:
-      <<: *space
+      <<: [*space, *tracing]
       COTAL_MANAGER_KEYS: /keys/{space}
       COTAL_MANAGER_DATA: /managed/{space}
       COTAL_MANAGER_HOMES: /managed/.homes
