@@ -1,4 +1,4 @@
-# Publishes a second space's loopback exchange. See the end of .env.example.
+# Publishes a second space's loopback exchange. See .env.example.
 #   docker compose -f docker-compose.yml -f deploy/second-space.yml up -d
 services:
   auth-edge:

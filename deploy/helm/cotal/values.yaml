@@ -7,7 +7,8 @@ imagePullSecrets: []
 # Add new spaces at the end, because a space's position determines its ports.
 spaces: [main]
 
-# For all daemons.
+# For all daemons, including the OTEL_* variables of docs/operations/tracing.md.
+# COTAL_MAX_CREDENTIAL_SECONDS also applies to the trust pod.
 env: {}
 # A ConfigMap whose `ca.crt` holds additional certificate authorities.
 extraCaConfigMap: ""

@@ -1,5 +1,5 @@
 /**
- * The observability overlay: Prometheus rules, targets and dashboard queries, and Grafana if its image is available.
+ * The observability overlay: Prometheus rules, targets and dashboard queries, traces, and Grafana if available.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -35,8 +35,9 @@ let without: readonly string[];
 
 beforeAll(async () => {
   grafana = `127.0.0.1:${await freePort()}`;
-  const files = "docker-compose.yml:deploy/observability.yml";
-  writeFileSync(join(place.root, ".env"), `COMPOSE_FILE=${files}\nCOTAL_GRAFANA_PUBLISH=${grafana}\n`);
+  const files = "docker-compose.yml:deploy/observability.yml:test/container/long/collector.yml";
+  const tracing = "OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318\nOTEL_EXPORTER_OTLP_PROTOCOL=http/json";
+  writeFileSync(join(place.root, ".env"), `COMPOSE_FILE=${files}\nCOTAL_GRAFANA_PUBLISH=${grafana}\n${tracing}\n`);
   scrapeOften(place);
   project = await composeProject({ root: place.root });
   await project.compose("build");
@@ -138,4 +139,9 @@ test("A.02 each query of the dashboard has a series, in Grafana too where there 
   );
   expect(await served?.json()).toMatchObject({ dashboard: { uid: dashboard.uid } });
   expect(await emptyOf(`http://${grafana}/api/datasources/proxy/uid/prometheus`)).toEqual([]);
+});
+
+test("the workflow host and the manager have exported the spans of those runs", async () => {
+  for (const service of ["cotal-workflow", "cotal-manager"])
+    await expect.poll(() => project.compose("logs", "collector"), POLL).toContain(`"${service}"`);
 });

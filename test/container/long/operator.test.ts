@@ -24,6 +24,7 @@ import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { LocalExchangeFile } from "../../../shared/protocol/api/exchange-shapes.ts";
 import { type Item, stopAllProcesses, eventually } from "../../support/cli.ts";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
+import { POLL, expectCleanDoctor } from "../../support/compose-team.ts";
 import { type Compose, DAEMON_SERVICES, composeProject } from "../../support/compose.ts";
 import { blockWith, checkout, commandsOf, documentedCommand } from "../../support/documented.ts";
 import { presentBearer, presentFile } from "../../support/presented.ts";
@@ -157,7 +158,7 @@ test("A.07 key rotation interrupts no traffic and invalidates old credentials", 
   const before = await readBackIds(member);
   const traffic = await startTraffic([await agents.as("sender_a"), await agents.as("sender_b")], member, PAUSE_MS);
   await traffic.waitForAcks(20);
-  for (const command of commandsOf(blockWith("operations/rotate.md", "spaces cotal keys rotate"))) {
+  for (const command of commandsOf(blockWith("operations/rotate.md", "spaces cotal keys rotate --state"))) {
     await run(command);
     await traffic.waitForAcks(20);
   }
@@ -288,4 +289,18 @@ test("A.05 no container restarted unexpectedly or logged an error after the rest
   const all = await project.containers();
   expect(all.filter(({ RestartCount, State }) => RestartCount > 0 || State.OOMKilled)).toEqual([]);
   expect(await project.errors()).toEqual([]);
+});
+
+test("A.07 rotating the broker's keys under traffic loses nothing, and retirement still works", async () => {
+  const oldTrust = await trustOf();
+  const member = await agents.as("member");
+  const before = await readBackIds(member);
+  const traffic = await startTraffic([await agents.as("sender_a")], member, PAUSE_MS);
+  await run(blockWith("operations/rotate.md", "spaces cotal keys rotate --broker"));
+  await traffic.waitForAcks(20);
+  await expectCleanDoctor(project);
+  expect(compare(await traffic.settle(() => readBackIds(member, before)))).toMatchObject(NOTHING_LOST);
+  expect(await trustOf()).not.toBe(oldTrust);
+  // Retirement needs the delivery service's new system credentials.
+  await expect.poll(() => project.json("actor", "retire", "sender_b"), POLL).toBeDefined();
 });

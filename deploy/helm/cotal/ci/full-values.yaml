@@ -1,7 +1,11 @@
 # Turns on the optional features, for `npm run test:helm`.
 spaces: [main, lab]
 imagePullSecrets: [{ name: pull }]
-env: { COTAL_LOG_LEVEL: warn }
+env:
+  COTAL_LOG_LEVEL: warn
+  COTAL_MAX_CREDENTIAL_SECONDS: 86400
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://collector.monitoring:4318
+networkPolicy: { egress: { workflow: [{ ports: [{ port: 4318 }] }] } }
 extraCaConfigMap: private-ca
 storageClass: fast
 nodeSelector: { kubernetes.io/os: linux }
