@@ -234,6 +234,7 @@ services:
       COTAL_SERVING_HOSTS: 127.0.0.1,localhost,serving
       COTAL_SERVING_URL: ${COTAL_SERVING_URL:-}
       COTAL_SERVING_MAX_INPUTS: ${COTAL_SERVING_MAX_INPUTS:-}
+      MALLOC_MMAP_THRESHOLD_: "131072"
     volumes: ["keys-serving:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 

@@ -58,6 +58,7 @@ MALLOC_MMAP_THRESHOLD_: 131072
 COTAL_SERVING_LISTEN: 0.0.0.0
 COTAL_SERVING_PORT: 7580
 COTAL_SERVING_PLAIN: true
+MALLOC_MMAP_THRESHOLD_: 131072
 COTAL_SERVING_HOSTS: 127.0.0.1,localhost,{{ .Release.Name }}-serving,{{ $host }},{{ $host }}.svc
 
 {{- else if eq $name "manager" }}
