@@ -36,7 +36,12 @@ export type Readers = {
 const BACKOFF = { baseMs: 1000, capMs: 60_000 };
 
 export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Readers {
-  const running = new Set<Promise<void>>();
+  // A count and not a set of promises, because a long-lived set that keeps changing fills V8's old generation.
+  let running = 0;
+  const waiters: (() => void)[] = [];
+  const untilFewerThan = async (limit: number): Promise<void> => {
+    while (running >= limit) await new Promise<void>((resolve) => void waiters.push(resolve));
+  };
   let reading = false;
   const claimInbox = (): void => {
     if (reading) {
@@ -88,24 +93,27 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
   };
 
   const run = async (handler: Handler, item: InboxItem): Promise<void> => {
+    running += 1;
     try {
       await handler(item);
       item.ack();
     } catch (thrown) {
       item.nak(backoffDelay(BACKOFF, item.deliveries - 1));
       events.emit({ type: "handler-failed", id: item.id, error: toCotalError(thrown) });
+    } finally {
+      running -= 1;
+      while (waiters.length > 0) waiters.pop()?.();
     }
   };
 
   const handle = (handler: Handler, concurrency: number): Handling => {
     claimInbox();
-    const active = new Set<Promise<void>>();
     let stopping = false;
     const loop = async (): Promise<CotalError | undefined> => {
       let failure: CotalError | undefined;
       try {
         for (;;) {
-          if (active.size >= concurrency) await Promise.race(active);
+          if (running >= concurrency) await untilFewerThan(concurrency);
           if (stopping) return undefined;
           let item: InboxItem | undefined;
           try {
@@ -117,16 +125,10 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
           }
           if (item === undefined) return stopping ? undefined : failure;
           failure = undefined;
-          const work = run(handler, item);
-          active.add(work);
-          running.add(work);
-          void work.then(() => {
-            active.delete(work);
-            running.delete(work);
-          });
+          void run(handler, item);
         }
       } finally {
-        await Promise.all(active);
+        await untilFewerThan(1);
         reading = false;
       }
     };
@@ -145,7 +147,7 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
     iterate,
     handle,
     idle: async (timeoutMs) => {
-      await waitAtMost(Promise.all(running), timeoutMs);
+      await waitAtMost(untilFewerThan(1), timeoutMs);
     },
   };
 }

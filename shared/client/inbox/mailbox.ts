@@ -203,16 +203,18 @@ type Fifo<T> = {
 
 /** Uses a head index, because `Array.shift` takes linear time on long arrays. */
 function createFifo<T>(): Fifo<T> {
-  let items: T[] = [];
+  let items: (T | undefined)[] = [];
   let head = 0;
   return {
     push: (value) => void items.push(value),
     peek: () => items[head],
     size: () => items.length - head,
-    all: () => items.slice(head),
+    all: () => items.slice(head).filter((item) => item !== undefined),
     shift: () => {
       if (head >= items.length) return undefined;
       const value = items[head];
+      // Otherwise the array would retain up to a thousand messages that have been handled.
+      items[head] = undefined;
       head += 1;
       if (head > 1024 && head * 2 > items.length) {
         items = items.slice(head);
