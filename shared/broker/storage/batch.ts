@@ -61,7 +61,10 @@ export function stageBatch(nc: NatsConnection, stream: string, messages: readonl
   return {
     commit: async (last, timeoutMs = COMMIT_TIMEOUT_MS) => {
       if (last.expectedSeq !== undefined) assertUniqueSubjects([...subjectsWithExpectation, last.subject]);
-      const commit = fixedHeaders(stream, id, last);
+      const commit = headers();
+      for (const [name, value] of fixedHeaders(id, last)) commit.set(name, value);
+      // This covers the whole batch. On every message, it would add cost for readers.
+      commit.set(Header.ExpectedStream, stream);
       commit.set(Header.BatchSequence, String(messages.length + 1));
       commit.set(Header.BatchCommit, "1");
       let response: Uint8Array;
@@ -95,17 +98,13 @@ function assertUniqueSubjects(subjectsWithExpectation: readonly string[]): void 
     throw badRequest("a batch can have only one expectation per subject");
 }
 
-/**
- * Builds all headers except the batch sequence. Only the commit names the expected stream: that covers the whole batch,
- * and every stored header adds cost for readers.
- */
-function fixedHeaders(stream: string | undefined, id: string, message: BatchMessage): MsgHdrs {
-  const block = headers();
-  for (const [name, value] of Object.entries(message.headers ?? {})) block.set(name, value);
-  block.set(Header.BatchId, id);
-  if (stream !== undefined) block.set(Header.ExpectedStream, stream);
-  if (message.expectedSeq !== undefined) block.set(Header.ExpectedLastSubjectSequence, String(message.expectedSeq));
-  return block;
+/** The headers that do not depend on a message's place in the batch. */
+function fixedHeaders(id: string, message: BatchMessage): [name: string, value: string][] {
+  const entries = Object.entries(message.headers ?? {});
+  entries.push([Header.BatchId, id]);
+  if (message.expectedSeq !== undefined)
+    entries.push([Header.ExpectedLastSubjectSequence, String(message.expectedSeq)]);
+  return entries;
 }
 
 /**
@@ -122,20 +121,24 @@ function createHeaderEncoder(id: string) {
   return {
     of: (message: BatchMessage, sequence: number): MsgHdrs => {
       if (!isCached || cachedHeaders !== message.headers || message.expectedSeq !== undefined) {
-        common = textOf(fixedHeaders(undefined, id, message));
+        common = textOf(id, message);
         cachedHeaders = message.headers;
         isCached = message.expectedSeq === undefined;
       }
-      bytes = encoder.encode(`${common}${Header.BatchSequence}: ${sequence}\r\n\r\n`);
+      bytes = Buffer.from(`${common}${Header.BatchSequence}: ${sequence}\r\n\r\n`);
       return shared;
     },
   };
 }
 
-/** The wire format of a header block, without the final blank line. */
-function textOf(block: MsgHdrs): string {
-  const lines = block.keys().flatMap((name) => block.values(name).map((value) => `${name}: ${value}`));
-  return ["NATS/1.0", ...lines, ""].join("\r\n");
+/** The wire format of `fixedHeaders`, without the final blank line. Building a `MsgHdrs` first takes far longer. */
+function textOf(id: string, message: BatchMessage): string {
+  let text = "NATS/1.0\r\n";
+  for (const [name, value] of fixedHeaders(id, message)) {
+    if (LINE_BREAK.test(name) || LINE_BREAK.test(value)) throw badRequest("a header cannot contain a line break");
+    text += `${name}: ${value}\r\n`;
+  }
+  return text;
 }
 
-const encoder = new TextEncoder();
+const LINE_BREAK = /[\r\n]/;
