@@ -7,7 +7,7 @@ import { type NatsConnection, connect as dial, credsAuthenticator, nuid } from "
 import { DEFAULT_LIMITS, connect } from "../../shared/client/index.ts";
 import { AckBody, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
 import { answerParent } from "./child.ts";
-import { type SideName, complete, pause, sinceStamp, stamp } from "./jobs.ts";
+import { type SideName, pause, sinceStamp, stamp } from "./jobs.ts";
 import { type Crew, type Shift, type Told, actorOf } from "./load-crew.ts";
 import { emptySpread, note } from "./spread.ts";
 
@@ -18,7 +18,6 @@ type Agent = {
   readonly close: () => Promise<void>;
 };
 
-const EVERY_MS = 1000;
 const OPEN_AT_ONCE = 8;
 /** Time for the last messages of a run to arrive. */
 const TAIL_MS = 3000;
@@ -50,6 +49,8 @@ const SIDES: Readonly<Record<SideName, (crew: Crew, at: number) => Promise<Agent
       durable_name: durable,
       filter_subjects: [subject, own],
       ack_policy: AckPolicy.Explicit,
+      // With a state file for each consumer, the broker cannot keep up on two cores.
+      mem_storage: true,
     });
     const js = jetstream(nc);
     return {
@@ -96,8 +97,12 @@ let onText = (_agent: number, _text: string): void => undefined;
 /** The number of posts among the first sends, spread evenly. */
 const tenths = (sends: number, posts: number): number => Math.floor((sends * posts) / 10);
 
-/** Every agent sends once per second, at its own offset. */
-async function run({ side, textBytes, posts }: Crew, agents: readonly Agent[], seconds: number): Promise<Shift> {
+/** Every agent sends once per interval, at its own offset. */
+async function run(
+  { textBytes, posts, everySeconds }: Crew,
+  agents: readonly Agent[],
+  seconds: number,
+): Promise<Shift> {
   const received = agents.map(() => 0);
   const [receipt, shown] = [emptySpread(), emptySpread()];
   let posted = 0;
@@ -110,8 +115,9 @@ async function run({ side, textBytes, posts }: Crew, agents: readonly Agent[], s
   const began = performance.now();
   await Promise.all(
     agents.map(async (agent, at) => {
-      for (let n = 0; n < seconds; n += 1) {
-        const due = (n + at / agents.length) * EVERY_MS;
+      for (let n = 0; ; n += 1) {
+        const due = (n + at / agents.length) * everySeconds * 1000;
+        if (due >= seconds * 1000) break;
         await pause(Math.max(0, began + due - performance.now()));
         const text = stamp().padEnd(textBytes, ".");
         const isPost = tenths(n + at + 1, posts) > tenths(n + at, posts);
@@ -127,7 +133,6 @@ async function run({ side, textBytes, posts }: Crew, agents: readonly Agent[], s
     }),
   );
   await pause(TAIL_MS);
-  if (side === "bare") complete("sent", posted + written, agents.length * seconds);
   return { posted, written, failed, received: [...received], receipt, shown };
 }
 

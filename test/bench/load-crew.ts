@@ -17,6 +17,8 @@ export type Crew = {
   readonly first: number;
   /** Posts per ten sends. The rest are direct messages. */
   readonly posts: number;
+  /** The time between one agent's sends. */
+  readonly everySeconds: number;
   readonly textBytes: number;
   /** The baseline's stream, whose subjects are `<stream>.<channel>`. */
   readonly stream: string;

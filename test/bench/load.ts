@@ -2,7 +2,7 @@
  * `load`: runs 500 agents on one machine. Each sends once per second (40% posts, 60% direct messages) and reads its
  * inbox.
  *
- * The baseline uses plain nats.js with one stream, a durable per agent and single pulls. It has no fan-out copies,
+ * The baseline uses plain nats.js with one stream, an in-memory consumer per agent and single pulls. It has no copies,
  * per-member permissions or presence. The broker, daemons and agents share the machine.
  */
 import { type ChildProcess, fork } from "node:child_process";
@@ -26,6 +26,8 @@ export type LoadSizes = {
   readonly processes: number;
   /** Posts per ten sends. */
   readonly posts: number;
+  /** The time between one agent's sends. Default: 1. */
+  readonly everySeconds?: number;
   readonly seconds: number;
   readonly bareSeconds: number;
   /** Unmeasured warm-up for connections, joins and JIT compilation. */
@@ -47,17 +49,18 @@ const SPACE = "main";
 const STREAM = "BENCH_LOAD";
 const TEXT_BYTES = 128;
 const AGENTS = join(import.meta.dirname, "load-agents.ts");
+const OPEN_MS = 600_000;
 const MINT_AT_ONCE = 16;
 
 const METRICS = {
   sent: { metric: "sent_rate", unit: "1/s", note: "posts and direct messages, each with a receipt" },
   shown: { metric: "shown_rate", unit: "1/s", note: "to readers, all together" },
   least: { metric: "shown_least", unit: "1/s", aim: ">= 10", note: "to the agent that was shown fewest" },
-  receipt50: { metric: "receipt_p50", unit: "ms" },
+  receipt50: { metric: "receipt_p50", unit: "ms", aim: "<= 2" },
   receipt99: { metric: "receipt_p99", unit: "ms" },
-  shown50: { metric: "shown_p50", unit: "ms", note: "from the send to the reader" },
+  shown50: { metric: "shown_p50", unit: "ms", aim: "<= 2", note: "from the send to the reader" },
   shown99: { metric: "shown_p99", unit: "ms" },
-  lag: { metric: "copies_behind", unit: "posts", note: "the most by which the copies were behind the posts" },
+  lag: { metric: "copies_behind", unit: "posts", aim: "<= 1000" },
   slowdown: { metric: "receipt_slowdown", unit: "x", aim: "<= 5", note: "p50, against a tenth of the agents" },
   failed: { metric: "failed", unit: "posts", aim: "0" },
   missing: {
@@ -77,7 +80,8 @@ export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promi
   reportTraffic(report, sizes, ours, bare);
   const single = (about: Metric, value: number): void => report(benchLine(BENCH, about, [value]), about);
   for (const { name, resident, peak } of ours.usage) {
-    single({ metric: `rss_${name}`, unit: "MiB", note: `at the end; peak ${Math.round(peak)}` }, resident);
+    const trend = name === "agents" ? `; by quarter: ${byQuarter(ours, "resident").join(", ")}` : "";
+    single({ metric: `rss_${name}`, unit: "MiB", note: `at the end; peak ${Math.round(peak)}${trend}` }, resident);
   }
   for (const { name, cpuMs } of ours.usage) {
     single({ metric: `cpu_${name}`, unit: "%", note: "of one core" }, cpuMs / ours.seconds / 10);
@@ -85,15 +89,16 @@ export async function load(report: Report, sizes: LoadSizes = LOAD_SIZES): Promi
   single(METRICS.slowdown, medianReceipt(ours) / medianReceipt(tenth));
 }
 
-const medianReceipt = ({ shifts }: Measured): number => shareOf(merged(shifts.map(({ receipt }) => receipt)), 0.5);
+export const medianReceipt = ({ shifts }: Measured): number =>
+  shareOf(merged(shifts.map(({ receipt }) => receipt)), 0.5);
 
 /** The resources used by one process. `agents` is the first of the agent processes. */
 type Usage = { readonly name: string; readonly resident: number; readonly peak: number; readonly cpuMs: number };
 
-type Measured = {
+export type Measured = {
   readonly shifts: readonly Shift[];
   readonly seconds: number;
-  readonly maxLag: number;
+  readonly samples: readonly Sample[];
   readonly usage: readonly Usage[];
 };
 
@@ -105,8 +110,8 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     const store = await space.store();
     if (side === "bare") await makeStream(store);
     agents = await crowd(space, side, sizes);
-    const lag = await watchLag(store);
     await agents.run(sizes.warmSeconds);
+    const stopSampling = await startSampling(store, agents.pid);
     const { broker, provisioner, delivery } = space;
     const pids = {
       broker: broker.pid(),
@@ -116,7 +121,7 @@ export async function measure(side: SideName, sizes: LoadSizes): Promise<Measure
     };
     const meters = Object.entries(pids).flatMap(([name, pid]) => (pid === undefined ? [] : [startMeter(name, pid)]));
     const shifts = await agents.run(sizes.seconds);
-    return { shifts, seconds: sizes.seconds, maxLag: lag.stop(), usage: meters.map((read) => read()) };
+    return { shifts, seconds: sizes.seconds, usage: meters.map((read) => read()), samples: await stopSampling() };
   } finally {
     await agents?.end();
     await space.stop();
@@ -159,10 +164,11 @@ async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promis
         peers,
         first: from,
         posts: sizes.posts,
+        everySeconds: sizes.everySeconds ?? 1,
         textBytes: TEXT_BYTES,
         stream: STREAM,
       };
-      await ask(child, "open", { kind: "open", crew });
+      await ask(child, "open", { kind: "open", crew }, OPEN_MS);
     }
     const run = (seconds: number): Promise<Shift[]> =>
       Promise.all(
@@ -195,28 +201,39 @@ async function makeStream(store: NatsConnection): Promise<void> {
   await streams.add({ name: STREAM, subjects: [`${STREAM}.>`], duplicate_window, storage, allow_direct });
 }
 
-/** Periodically samples the fan-out lag. */
-async function watchLag(store: NatsConnection) {
+/** The fan-out lag in posts, and the resident MiB of one process of agents. */
+type Sample = { readonly lag: number; readonly resident: number };
+
+/** Takes samples until the returned function is called. */
+async function startSampling(store: NatsConnection, pid: number | undefined): Promise<() => Promise<Sample[]>> {
   const { streams } = await jetstreamManager(store);
-  const { chat } = spaceNames(SPACE);
-  let most = 0;
-  let watching = true;
-  const watch = async (): Promise<void> => {
-    while (watching) {
-      const { state } = await streams.info(chat);
-      const marker = await markerOf(store);
-      if (marker !== undefined) most = Math.max(most, state.last_seq - marker.sequence);
+  const samples: Sample[] = [];
+  let isRunning = true;
+  const run = async (): Promise<Sample[]> => {
+    while (isRunning) {
+      const { last_seq: last } = (await streams.info(spaceNames(SPACE).chat)).state;
+      const lag = last - ((await markerOf(store))?.sequence ?? last);
+      samples.push({ lag: Math.max(0, lag), resident: pid === undefined ? 0 : residentMiB(pid) });
       await pause(500);
     }
+    return samples;
   };
-  const running = watch().catch(() => undefined);
-  return {
-    stop: (): number => {
-      watching = false;
-      void running;
-      return most;
-    },
+  const running = run();
+  running.catch(() => undefined);
+  return () => {
+    isRunning = false;
+    return running;
   };
+}
+
+/** The highest value in each quarter of the run, which shows whether it grows. */
+function byQuarter({ samples }: Measured, field: keyof Sample): number[] {
+  const peaks = [0, 0, 0, 0];
+  for (const [index, sample] of samples.entries()) {
+    const quarter = Math.floor((4 * index) / samples.length);
+    peaks[quarter] = Math.max(peaks[quarter] ?? 0, Math.round(sample[field]));
+  }
+  return peaks;
 }
 
 function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: Measured): void {
@@ -236,7 +253,11 @@ function reportTraffic(report: Report, sizes: LoadSizes, ours: Measured, bare: M
   ] as const) {
     compare(about, (side) => shareOf(all(side, pick), share));
   }
-  report(benchLine(BENCH, METRICS.lag, [ours.maxLag]), METRICS.lag);
+  const lags = byQuarter(ours, "lag");
+  report(benchLine(BENCH, METRICS.lag, [Math.max(...lags)]), {
+    ...METRICS.lag,
+    note: `by quarter: ${lags.join(", ")}`,
+  });
   compare(METRICS.failed, (side) => sum(side, ({ failed }) => failed));
   // A session does not show its own posts.
   const readers = sizes.agents / sizes.channels;

@@ -14,6 +14,7 @@ import { idle } from "./idle.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
 import { load } from "./load.ts";
+import { loadIdle } from "./load-idle.ts";
 import { manager } from "./manager.ts";
 import { serving } from "./serving.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
@@ -30,6 +31,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   fanout,
   ends,
   load,
+  "load-idle": loadIdle,
   manager,
   cli,
   workflow,

@@ -1,0 +1,28 @@
+/** `load-idle`: the cost of 5,000 agents that each send once a minute, with 500 such agents as the baseline. */
+import { type Metric, type Report, benchLine } from "./line.ts";
+import { LOAD_SIZES, type Measured, measure, medianReceipt } from "./load.ts";
+import { countOf } from "./spread.ts";
+
+const MEMBERS = 25;
+
+export async function loadIdle(report: Report, agents = 5000, seconds = 60): Promise<void> {
+  const run = (count: number): Promise<Measured> =>
+    measure("ours", { ...LOAD_SIZES, agents: count, channels: count / MEMBERS, everySeconds: 60, seconds });
+  const [few, many] = [await run(agents / 10), await run(agents)];
+  const compare = (about: Metric, of: (side: Measured) => number): void =>
+    report(benchLine("load-idle", about, [of(many)], [of(few)]), about);
+  compare({ metric: "receipt_p50", unit: "ms", note: "bare: a tenth of the agents" }, medianReceipt);
+  compare({ metric: "failed", unit: "", aim: "0" }, ({ shifts }) =>
+    shifts.reduce((sum, { failed }) => sum + failed, 0),
+  );
+  compare({ metric: "missing", unit: "", aim: "0" }, ({ shifts }) =>
+    shifts.reduce((sum, { posted, written, shown }) => sum + posted * (MEMBERS - 1) + written - countOf(shown), 0),
+  );
+  for (const [index, { name }] of many.usage.entries()) {
+    compare(
+      { metric: `cpu_${name}`, unit: "%", aim: "<= 10" },
+      ({ usage }) => (usage[index]?.cpuMs ?? 0) / seconds / 10,
+    );
+    compare({ metric: `rss_${name}`, unit: "MiB", aim: "<= 10" }, ({ usage }) => usage[index]?.resident ?? 0);
+  }
+}
