@@ -6,6 +6,7 @@ import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/error
 import { DELIVERY_CLUSTER } from "../../shared/protocol/api/delivery-contract.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/serve/serve.ts";
 import type { Anycast } from "./anycast/anycast.ts";
+import { copyPage } from "./copy-pages.ts";
 import { listMemberships } from "./fanout/list-memberships.ts";
 import { isSwept } from "./fanout/sweep-status.ts";
 import type { Groups } from "./fanout/groups.ts";
@@ -56,6 +57,7 @@ export function deliveryHandlers({
     [Name.Members]: (args) => (args.of === "hears" ? readMembers : readMentionRecipients)(store, space, args),
     [Name.ReloadCreds]: () => reload(),
     [Name.DurableList]: ({ cursor }, { caller }) => listMemberships(store, space, caller, cursor),
+    [Name.DurablePage]: (args, { caller }) => copyPage(store, space, caller, args),
     [Name.AclSwept]: async (args, { signal }) => ({
       swept: await isSwept({ nc: store, space, setting }, args, signal),
     }),

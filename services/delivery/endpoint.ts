@@ -24,6 +24,7 @@ const LANES = [
   // A watch holds its slot for seconds.
   ["watches", new Set<string>([ReadCommand.Watch])],
   ["reads", READS],
+  ["pages", new Set<string>([DeliveryCommand.DurablePage])],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],
 ] as const;

@@ -18,6 +18,7 @@ import { openConnectionChecker } from "./connections/open-checker.ts";
 import { serveDelivery } from "./endpoint.ts";
 import { superviseGroups } from "./fanout/groups.ts";
 import { openFeed } from "./feed/open-feed.ts";
+import { createHandledReports, subscribeToReports } from "./handled/reports.ts";
 import { readDeliveryKeys } from "./keys.ts";
 import { createLivenessTracker, holderOf } from "./liveness/held-groups.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
@@ -59,7 +60,11 @@ export async function openSpace(
     onDropped: telemetry.onProbeDropped,
   });
   onFrontDown = liveness.disconnected;
+  const reports = createHandledReports(() => performance.now());
+  const reportSubscription = subscribeToReports(front.nc, space, reports);
+  scope.onStop(() => reportSubscription.unsubscribe());
   const groups = superviseGroups({
+    reports,
     nc: store.nc,
     space,
     instanceId,

@@ -9,7 +9,7 @@ import type { Connection } from "../../shared/broker/connection/connect.ts";
 import { createWriter } from "../../shared/broker/storage/write.ts";
 import { type Drift, verifyStreams } from "../../shared/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/broker/streams/resources.ts";
-import { isUpgrade } from "../../shared/broker/streams/upgrade.ts";
+import { isUpgrade, upgradeStreams } from "../../shared/broker/streams/upgrade.ts";
 import { daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
 import { spaceNames } from "../../shared/protocol/base/names.ts";
 import { OPEN_OWNER, dotForm, principal } from "../../shared/protocol/base/principals.ts";
@@ -144,6 +144,9 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
 async function setUp({ nc }: Connection, options: SetupOptions) {
   const { space, replicas } = options;
   const streams = await setUpStreams(nc, space, replicas);
+  // The ledger is upgraded later, with a credential of its own.
+  const upgrades = streams.drift.filter((step) => step.stream === spaceNames(space).dlv && isUpgrade(space, step));
+  await upgradeStreams(nc, space, upgrades);
   const writer = createWriter({ nc });
   const base = {
     space,
@@ -157,7 +160,7 @@ async function setUp({ nc }: Connection, options: SetupOptions) {
     now: Date.now,
     random: randomBytes,
   };
-  return { ...streams, base };
+  return { ...streams, drift: streams.drift.filter((step) => !upgrades.includes(step)), base };
 }
 
 function logDrift({ log }: SpaceScope, drift: readonly Drift[]): void {

@@ -8,3 +8,11 @@ export function headersOf(message: Msg): MsgHdrs | undefined | "unreadable" {
     return "unreadable";
   }
 }
+
+const utf8 = new TextDecoder();
+
+/** The unparsed header block. It comes from a private field of nats.js, so callers must allow for an empty result. */
+export function headerTextOf(message: Msg): string {
+  const raw: unknown = Reflect.get(message, "_rdata");
+  return raw instanceof Uint8Array ? utf8.decode(raw.subarray(0, raw.length - message.data.length)) : "";
+}

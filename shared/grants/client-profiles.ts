@@ -154,6 +154,7 @@ export function agentRows(scope: AgentScope): Row[] {
     ...handleCallerRows(scope),
     ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
+    pub(front, subjects.handled(me, uid), "§8 report posts handled live"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
     ...(scope.role === undefined ? [] : roleRows(scope, scope.role)),
     ...scope.commands.flatMap((granted) => capabilityRows(scope, granted)),

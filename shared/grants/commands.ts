@@ -69,6 +69,7 @@ export const DeliveryCommand = {
   DurableJoin: "durable-join",
   DurableLeave: "durable-leave",
   DurableList: "durable-list",
+  DurablePage: "durable-page",
   AnycastStatus: "anycast-status",
   AnycastCancel: "anycast-cancel",
   AnycastTakes: "anycast-takes",
@@ -118,11 +119,12 @@ export const ANYCAST_COMMANDS: readonly DeliveryCommand[] = [
   DeliveryCommand.AnycastTakes,
 ];
 
-/** Used by agents to manage their durable memberships (§7). */
+/** Used by agents to manage their durable memberships (§7) and catch up on their copies. */
 export const MEMBER_COMMANDS: readonly DeliveryCommand[] = [
   DeliveryCommand.DurableJoin,
   DeliveryCommand.DurableLeave,
   DeliveryCommand.DurableList,
+  DeliveryCommand.DurablePage,
 ];
 
 /** Used by agents to read the delivery status of their inbox and sent messages. */

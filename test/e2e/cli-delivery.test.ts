@@ -34,6 +34,7 @@ describe("cotal up", () => {
           "durable-join",
           "durable-leave",
           "durable-list",
+          "durable-page",
           "endpoints",
           "evict-principals",
           "frontier",

@@ -58,5 +58,5 @@ export function startDaemon({ state }: TestCluster, servers: readonly string[], 
     COTAL_PROVISIONER_KEYS: join(state, "spaces", "{space}", "provisioner"),
     COTAL_DELIVERY_KEYS: join(state, "spaces", "{space}", "delivery"),
   });
-  return { ready, end: () => kill("SIGTERM") };
+  return { ready, kill, end: () => kill("SIGTERM") };
 }

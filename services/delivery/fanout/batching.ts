@@ -7,7 +7,7 @@
  * Invariants
  * 1. Each batch ends with a compare-and-set on the marker, so batches are stored in order and a superseded writer
  *    stores nothing.
- * 2. A batch is full at 999 copies or `MAX_BYTES`. If one fails, no later one is stored, and the next writer resumes
+ * 2. A batch is full at 999 messages or a size limit. If one fails, no later one is stored, and the next writer resumes
  *    from the marker.
  * 3. At most two batches are in the broker's memory.
  */
@@ -17,6 +17,7 @@ import type { MarkerLocation } from "../../../shared/broker/storage/markers.ts";
 import type { Writer } from "../../../shared/broker/storage/write.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { MAX_SKIPPED, type SkippedCopies, createSkippedCopies } from "../handled/skipped-copies.ts";
 import { type Marker, markerMessage, writeMarker } from "./marker.ts";
 
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -28,6 +29,8 @@ const MAX_PIPELINED_GROUPS = 16;
 
 export type CopyBatcher = {
   readonly add: (copy: BatchMessage) => void;
+  /** Records that a member needs no copy of a post. */
+  readonly skip: SkippedCopies["add"];
   readonly isFull: () => boolean;
   readonly size: () => number;
   /** Sends any queued copies and the marker. Resolves when the next batch may be sent. */
@@ -38,12 +41,14 @@ export type CopyBatcher = {
   readonly row: () => MarkerRow;
 };
 
+type BatchCounts = { readonly copies: number; readonly skipped: number };
+
 export type CopyBatcherDeps = {
   readonly nc: NatsConnection;
   readonly writer: Writer;
   readonly location: MarkerLocation;
   readonly groups: number;
-  readonly onStored: (marker: Marker, copies: number) => void;
+  readonly onStored: (marker: Marker, counts: BatchCounts) => void;
 };
 
 export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyBatcher {
@@ -52,16 +57,20 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
   let row = claimed.row;
   let copies: BatchMessage[] = [];
   let bytes = 0;
+  const skipped = createSkippedCopies(location.space);
+  const size = (): number => copies.length + skipped.recordCount();
   let lastBatch: Promise<Marker> = Promise.resolve(claimed);
 
-  const storeAfter = async (previous: Promise<Marker>, messages: readonly BatchMessage[], row: MarkerRow) => {
+  const storeAfter = async (previous: Promise<Marker>, row: MarkerRow) => {
+    const counts = { copies: copies.length, skipped: skipped.count() };
+    const messages = [...copies, ...skipped.takeRecords()];
     const staged = groups > MAX_PIPELINED_GROUPS ? undefined : stageBatch(nc, dlv, messages);
     const { seq } = await previous;
     const commit = () => (staged ?? stageBatch(nc, dlv, messages)).commit(markerMessage(location, row, seq));
     let marker: Marker;
     if (messages.length === 0) marker = await writeMarker(writer, location, row, seq);
     else marker = { row, seq: (await writer.effect(commit)).lastSeq };
-    onStored(marker, messages.length);
+    onStored(marker, counts);
     return marker;
   };
 
@@ -70,11 +79,12 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
       copies.push(copy);
       bytes += copy.data.length + copy.subject.length;
     },
-    isFull: () => copies.length >= MAX_BATCH_MESSAGES - 1 || bytes >= MAX_BYTES,
-    size: () => copies.length,
+    skip: skipped.add,
+    isFull: () => size() >= MAX_BATCH_MESSAGES - 1 || bytes >= MAX_BYTES || skipped.count() >= MAX_SKIPPED,
+    size,
     send: async (next) => {
       const previous = lastBatch;
-      lastBatch = storeAfter(previous, copies, next);
+      lastBatch = storeAfter(previous, next);
       // The next `send` or `stored` call throws the error.
       lastBatch.catch(() => undefined);
       row = next;

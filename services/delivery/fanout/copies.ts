@@ -11,6 +11,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
 import { type CopyKind, Header } from "../../../shared/protocol/base/headers.ts";
 import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { messageKey } from "../../../shared/protocol/chat/handled.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/protocol/chat/message.ts";
 import { parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
 import { type Member, wasMemberAt } from "./membership-index.ts";
@@ -20,10 +21,13 @@ export type Post = {
   readonly entry: StoredEntry;
   readonly channel: string;
   readonly message: CotalMessage;
+  /** The key under which members report the post as handled. */
+  readonly key: string | undefined;
 };
 
 export type Target = {
   readonly lifecycle: string;
+  readonly uid: string;
   /** The subject for this member's copies. */
   readonly subject: string;
   /** The memberships that cover the channel. Empty for a mention. */
@@ -39,14 +43,17 @@ export function readPost({ info }: NatsConnection, entry: StoredEntry): Post | u
   const read = readDelivery(entry.subject, entry.data, entry.headers?.keys() ?? []);
   if (!read.ok) return undefined;
   const { target, message } = read.delivery;
-  return { entry, channel: target, message };
+  return { entry, channel: target, message, key: messageKey(read.delivery) };
 }
 
 /** Returns past and present members who may read the channel, sorted. `shouldReceive` filters them for one post. */
 export function targetsOf(view: View, space: string, channel: string): Target[] {
   const found: Target[] = [];
+  const { dlv } = spaceSubjects(space);
   for (const [lifecycle, rows] of view.memberships.covering(channel)) {
-    if (view.reads(lifecycle, channel)) found.push(targetOf(space, lifecycle, rows));
+    const member = rows[0]?.lifecycle;
+    if (member === undefined || !view.reads(lifecycle, channel)) continue;
+    found.push({ lifecycle, uid: member.uid, subject: dlv(member.principal, member.uid), rows });
   }
   return sortTargets(found);
 }
@@ -56,10 +63,10 @@ export function sortTargets(targets: Target[]): Target[] {
   return targets.sort((a, b) => (a.lifecycle < b.lifecycle ? -1 : 1));
 }
 
-export function targetOf(space: string, lifecycle: string, rows: readonly Member[] = []): Target {
+export function targetOf(space: string, lifecycle: string): Target {
   const parsed = parseLifecycle(lifecycle);
   if (parsed === undefined) throw new TypeError("not a lifecycle");
-  return { lifecycle, subject: spaceSubjects(space).dlv(parsed.principal, parsed.uid), rows };
+  return { lifecycle, uid: parsed.uid, subject: spaceSubjects(space).dlv(parsed.principal, parsed.uid), rows: [] };
 }
 
 export function shouldReceive({ rows }: Target, sequence: number): boolean {

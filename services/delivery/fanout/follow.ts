@@ -25,7 +25,7 @@ export type Follower = {
 
 type Stored = Awaited<ReturnType<typeof leaderNext>> & object;
 
-const PAGE = 500;
+const PAGE = 1000;
 
 /**
  * With `onReset`, the follower starts over when the broker may have restarted and lost rows; the callback must discard

@@ -17,6 +17,7 @@ import { type HeldLease, type LeaseHolder, groupLease, takeLease } from "../../.
 import { keepRenewed } from "../../../shared/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { HandledReports } from "../handled/reports.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 import { type Requests, createRequests } from "./requests.ts";
 import type { FanoutEvent } from "./types.ts";
@@ -35,6 +36,7 @@ export type GroupLeaseOptions = {
   readonly who: LeaseHolder;
   /** Number of processes serving the space, including this one. */
   readonly peers: number;
+  readonly reports?: HandledReports;
   readonly wakeSignal: WakeSignal;
   readonly onEvent: (event: GroupLeaseEvent) => void;
 };
@@ -149,7 +151,7 @@ async function runWriter(
       const emit = (event: FanoutEvent): void => onEvent({ ...event, group: n });
       const { wakeSignal, requests } = group;
       const writerOptions = { nc, space, groups, writer, wakeSignal, group: n, instanceId, requests };
-      await writeGroup({ ...writerOptions, onEvent: emit }, signal);
+      await writeGroup({ ...writerOptions, reports: options.reports, onEvent: emit }, signal);
     } catch (thrown) {
       onEvent({ type: "failed", group: n, error: toCotalError(thrown) });
       // A conflict means that another writer claimed the marker. Stop if a renewal shows that the lease is lost too.

@@ -32,6 +32,7 @@ import { type Membership, WRITER_DETAIL } from "../../../shared/protocol/api/del
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { type Lifecycle, groupOf } from "../../../shared/protocol/ledger/member-rows.ts";
 import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import type { HandledReports } from "../handled/reports.ts";
 import { type WakeSignal, createWakeSignal } from "./wake-signal.ts";
 import { type GroupLeaseEvent, type GroupLeases, noWriterError, holdGroups } from "./group-leases.ts";
 import { regroup } from "./regroup.ts";
@@ -46,6 +47,7 @@ export type GroupsOptions = {
   readonly who: LeaseHolder;
   /** Number of processes serving the space, including this one. */
   readonly peers: number;
+  readonly reports?: HandledReports;
   readonly onEvent: (event: GroupEvent) => void;
 };
 

@@ -17,6 +17,8 @@ const PAGE_BYTES = 2 * 1024 * 1024;
 export type Posts = {
   /** Returns an empty page at the end of the stream. */
   readonly next: () => Promise<readonly StoredEntry[]>;
+  /** Whether more posts were waiting behind the last page. */
+  readonly hasBacklog: () => boolean;
 };
 
 export function readPosts(nc: NatsConnection, space: string, after: number, upToSeq = Infinity): Posts {
@@ -27,6 +29,7 @@ export function readPosts(nc: NatsConnection, space: string, after: number, upTo
   const page = (): Promise<Page> =>
     directPage(nc, stream, { filter, fromSeq, upToSeq, batch: PAGE, maxBytes: PAGE_BYTES });
   return {
+    hasBacklog: () => prefetched !== undefined,
     next: async () => {
       const { messages, done } = await (prefetched ?? page());
       prefetched = undefined;

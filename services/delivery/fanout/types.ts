@@ -2,6 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Rollback } from "../../../shared/broker/storage/rollback.ts";
 import type { Writer } from "../../../shared/broker/storage/write.ts";
+import type { HandledReports } from "../handled/reports.ts";
 import type { Requests } from "./requests.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 
@@ -9,6 +10,8 @@ import type { WakeSignal } from "./wake-signal.ts";
 export type FanoutEvent =
   | { readonly type: "claimed"; readonly position: number; readonly members: number }
   | { readonly type: "copies"; readonly count: number }
+  /** Copies that were not needed, because their members had handled the posts live. */
+  | { readonly type: "skipped"; readonly count: number }
   | { readonly type: "position"; readonly position: number }
   /** When the oldest uncopied post was stored, in epoch milliseconds, or `undefined` if there is none. */
   | { readonly type: "waiting"; readonly since: number | undefined }
@@ -31,5 +34,7 @@ export type GroupWriterOptions = {
   readonly writer: Writer;
   readonly wakeSignal: WakeSignal;
   readonly requests: Requests;
+  /** Without it, every copy is written at once. */
+  readonly reports?: HandledReports | undefined;
   readonly onEvent: (event: FanoutEvent) => void;
 };

@@ -51,7 +51,8 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
     const [{ lastSeq }] = await Promise.all([streamState(nc, chat), lists.refresh()]);
     return `${lastSeq} ${lists.seq()}`;
   };
-  void poll(watcher, readPositions, wakeAll, stopping.signal);
+  const hasWaiter = (): boolean => [...latches].some((latch) => latch.isWaiting());
+  void poll(watcher, { readPositions, wakeAll, hasWaiter }, stopping.signal);
 
   const createSignal = (onStop: () => void): WakeSignal => {
     const latch = createLatch();
@@ -74,10 +75,15 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
   });
 }
 
+type PollDeps = {
+  readonly readPositions: () => Promise<string>;
+  readonly wakeAll: () => void;
+  readonly hasWaiter: () => boolean;
+};
+
 async function poll(
   watcher: Latch,
-  readPositions: () => Promise<string>,
-  wakeAll: () => void,
+  { readPositions, wakeAll, hasWaiter }: PollDeps,
   stopping: AbortSignal,
 ): Promise<void> {
   let [attempt, lastPositions] = [0, ""];
@@ -88,6 +94,8 @@ async function poll(
       continue;
     }
     attempt = Math.min(attempt + 1, POLL_DELAYS_MS.length - 1);
+    // Writers that are not waiting will read the store anyway.
+    if (!hasWaiter()) continue;
     // If the broker is unreachable, the writers' fallback interval applies.
     const positions = await readPositions().catch(() => lastPositions);
     if (positions === lastPositions) continue;
@@ -98,6 +106,7 @@ async function poll(
 
 type Latch = {
   readonly notify: () => void;
+  readonly isWaiting: () => boolean;
   /** Resolves true if notified since the last call, or false on timeout. */
   readonly wait: (timeoutMs: number) => Promise<boolean>;
 };
@@ -106,6 +115,7 @@ function createLatch(): Latch {
   let wake: (() => void) | undefined;
   let isNotified = false;
   return {
+    isWaiting: () => wake !== undefined,
     notify: () => {
       isNotified = true;
       wake?.();

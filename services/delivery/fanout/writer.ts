@@ -10,12 +10,15 @@
  * 3. Any failure ends the writer. The next one resumes from the marker, without gaps or duplicates. Memory use does not
  *    depend on the backlog.
  * 4. A writer stops if the group count changes, or its marker is sealed in preparation for that (`regroup.ts`).
+ * 5. In a busy space, posts wait briefly, and a member that reports one as handled gets no copy (`../handled`).
  */
+import { pause } from "../../../shared/async/wait.ts";
 import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/reads.ts";
 import { CopyKind } from "../../../shared/protocol/base/headers.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
 import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { delayPosts } from "../handled/delayed-posts.ts";
 import { type WriterMode, claim, markerIdentity } from "./claim.ts";
 import { createCopyBatcher } from "./batching.ts";
 import { type Post, type Target, copyHeaders, shouldReceive, readPost, targetsOf } from "./copies.ts";
@@ -56,7 +59,7 @@ async function claimAndWrite(
   saver: MarkerSaver,
   stopping: AbortSignal,
 ): Promise<"done" | "reclaim"> {
-  const { nc, space, writer, wakeSignal, requests, onEvent } = options;
+  const { nc, space, writer, wakeSignal, requests, reports, onEvent } = options;
   const serverId = nc.info?.server_id;
   const claimed = await claim(options, mode, stopping);
   saver.onStored(claimed.marker);
@@ -72,9 +75,10 @@ async function claimAndWrite(
       writer,
       location: options,
       groups: options.groups,
-      onStored: (marker, count) => {
+      onStored: (marker, { copies, skipped }) => {
         saver.onStored(marker);
-        if (count > 0) onEvent({ type: "copies", count });
+        if (copies > 0) onEvent({ type: "copies", count: copies });
+        if (skipped > 0) onEvent({ type: "skipped", count: skipped });
         onEvent({ type: "position", position: marker.row.sequence });
       },
     },
@@ -136,6 +140,7 @@ async function claimAndWrite(
 
   const deliverPost = async (post: Post): Promise<void> => {
     const { seq } = post.entry;
+    const key = reports?.isBusy() === true ? post.key : undefined;
     for (;;) {
       const after = part?.sequence === seq ? part.after : undefined;
       const { kind, found } = await targets(post);
@@ -144,7 +149,8 @@ async function claimAndWrite(
       for (const target of found) {
         if (after !== undefined && target.lifecycle <= after) continue;
         if (kind === CopyKind.Durable && !shouldReceive(target, seq)) continue;
-        batching.add({ subject: target.subject, data: post.entry.data, headers });
+        if (key !== undefined && reports?.has(target.lifecycle, key) === true) batching.skip(post.entry, target.uid);
+        else batching.add({ subject: target.subject, data: post.entry.data, headers });
         if (!batching.isFull()) continue;
         lastInFullBatch = target.lifecycle;
         break;
@@ -189,10 +195,11 @@ async function claimAndWrite(
     waitingSince = since;
   };
   let lastPostAt = Number.NEGATIVE_INFINITY;
-  const posts = readPosts(nc, space, position, mode.upTo);
+  const posts = delayPosts(readPosts(nc, space, position, mode.upTo), () => performance.now());
   while (!stopping.aborted) {
+    const shouldDelay = part === undefined && reports?.isBusy() === true;
     // `admitAfter` holds back join and leave requests until `view` is refreshed, so they see current permissions.
-    const [page] = await Promise.all([posts.next(), requests.admitAfter(view.refresh)]);
+    const [page] = await Promise.all([posts.next(shouldDelay), requests.admitAfter(view.refresh)]);
     if (nc.info?.server_id !== serverId) {
       // A restarted broker may have lost messages. Claiming again validates every position.
       await batching.stored();
@@ -205,7 +212,9 @@ async function claimAndWrite(
     }
     reportWaiting(page[0]?.timeMs);
     await deliverPage(page);
-    if (page.length > 0) {
+    const pauseMs = posts.pauseMs();
+    if (pauseMs !== undefined) await pause(pauseMs, stopping);
+    if (page.length > 0 || pauseMs !== undefined) {
       lastPostAt = performance.now();
       continue;
     }

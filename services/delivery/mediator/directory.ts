@@ -24,6 +24,8 @@ export type Directory = {
   readonly members: (channel: string) => Promise<readonly string[]>;
   /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
   readonly busyChannels: LRUCache<string, true>;
+  /** Records a lookup by a lifecycle, and returns whether many have made one recently. */
+  readonly countSender: (uid: string) => boolean;
 };
 
 const PAGE_ROWS = 500;
@@ -33,6 +35,7 @@ const MAX_CACHED_ROWS = 100_000;
 const TTL_PER_ROW_MS = 5;
 const MAX_TTL_MS = 5000;
 const BUSY_CHANNELS = { max: 1024, ttl: 2000 } as const;
+const MANY_SENDERS = { max: 100, ttl: 30_000 } as const;
 
 export function createDirectory({ store, space, names }: Mediator): Directory {
   // The ACL bucket keeps a delete marker for every retired actor, so it is followed instead of scanned each time.
@@ -47,7 +50,12 @@ export function createDirectory({ store, space, names }: Mediator): Directory {
     await acls.refresh();
     return [...owners.values()];
   });
+  const senders = new LRUCache<string, true>(MANY_SENDERS);
   return {
+    countSender: (uid) => {
+      senders.set(uid, true).purgeStale();
+      return senders.size === MANY_SENDERS.max;
+    },
     busyChannels: new LRUCache(BUSY_CHANNELS),
     online: cached(async (filter) => {
       const rows: BucketRow[] = [];

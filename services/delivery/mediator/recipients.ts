@@ -7,6 +7,7 @@
  * 2. A lookup by name covers only the caller's own owner.
  * 3. Clients refuse to send to an actor without an inbox, so that answer comes from the leader and is never cached.
  */
+import { randomInt } from "node:crypto";
 import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
 import { consumerNames } from "../../../shared/broker/consumers/list.ts";
 import { readJson } from "../../../shared/broker/storage/json-rows.ts";
@@ -34,8 +35,16 @@ type Deps = Mediator & { readonly directory: Directory };
 
 /** Enough to show that a name is ambiguous. */
 const MAX_NAME_MATCHES = 16;
+/** How long `online` may be cached in a space with many senders. It varies, so that they do not all ask at once. */
+const busyCacheMs = (): number => randomInt(15_000, 30_000);
 
 export async function recipients(deps: Deps, caller: Caller, args: RecipientsArgs): Promise<RecipientsAnswer> {
+  const isBusy = deps.directory.countSender(caller.uid);
+  const answer = await lookUp(deps, caller, args);
+  return isBusy && answer["state"] === "online" ? { ...answer, cacheMs: busyCacheMs() } : answer;
+}
+
+async function lookUp(deps: Deps, caller: Caller, args: RecipientsArgs): Promise<RecipientsAnswer> {
   const acl = await deps.acl(caller);
   switch (args.kind) {
     case "chat":

@@ -23,11 +23,14 @@ import {
 } from "./tiers.ts";
 import { isLater } from "../../../shared/broker/storage/rollback.ts";
 
-/** `ended` means that the inbox is gone. Without a copy, a post is `copying` until fan-out passes it, then `gone`. */
+/**
+ * `ended` means that the inbox is gone. Without a copy, a post is `copying` until fan-out passes it, then `gone`.
+ * `skipped` has the UIDs of the members that handled the post before it was copied.
+ */
 export async function postRecipientStatus(
   deps: DeliveryStatusDeps,
   { lifecycle, why }: CandidateRecipient,
-  post: Post,
+  post: Post & { readonly skipped: ReadonlySet<string> },
   fanoutPositions: GroupPositions,
   budget: ReadBudget,
 ): Promise<Recipient> {
@@ -39,6 +42,7 @@ export async function postRecipientStatus(
   ]);
   const recipient = { lifecycle: lifecycle.key, ...nameField(inbox), why };
   if (durable === undefined || inbox === undefined) return { ...recipient, state: "ended" };
+  if (post.skipped.has(lifecycle.uid)) return { ...recipient, state: "confirmed", ...times(durable) };
   const copy = await findCopy(store, { stream: location.stream, subject: location.filter }, post, budget);
   if (copy === "unknown") return { ...recipient, state: "unknown" };
   if (copy === "absent") {

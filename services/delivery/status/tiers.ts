@@ -31,7 +31,7 @@ export const dmLocation = (space: string, { principal, uid }: Lifecycle): Consum
   filter: spaceSubjects(space).instTo(principal),
 });
 
-export const copiesLocation = (space: string, { principal, uid }: Lifecycle): ConsumerLocation => ({
+export const copiesLocation = (space: string, { principal, uid }: Omit<Lifecycle, "key">): ConsumerLocation => ({
   stream: spaceNames(space).dlv,
   durable: dlvDurable(principal, uid),
   filter: spaceSubjects(space).dlv(principal, uid),

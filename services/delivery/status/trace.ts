@@ -35,6 +35,7 @@ import type { TracedMessage } from "../../../shared/protocol/api/delivery-status
 import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { AnycastRow, boundedRequestId } from "../anycast/row.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { readSkipped } from "../handled/skipped-copies.ts";
 import { findCandidateRecipients } from "./audience.ts";
 import { readInboxOwner, parseInboxOwner } from "./pending.ts";
 import { postRecipientStatus, dmRecipientStatus } from "./recipients.ts";
@@ -86,7 +87,12 @@ export async function traceChat(
   const rest = candidates.filter(({ lifecycle }) => lifecycle.key > after);
   const page = rest.slice(0, PAGE);
   const budget = { left: READ_BUDGET };
-  const post = { seq: entry.seq, timeMs: entry.timeMs, data: entry.data };
+  const post = {
+    seq: entry.seq,
+    timeMs: entry.timeMs,
+    data: entry.data,
+    skipped: await readSkipped(deps.store, space, entry),
+  };
   const all = await mapConcurrent(page, CONCURRENCY, (recipient) =>
     postRecipientStatus(deps, recipient, post, copied.groups, budget),
   );

@@ -12,6 +12,11 @@ export function groupTelemetry({
     help: "Copies written to members.",
     labels: ["space", "group"],
   });
+  const skipped = metrics.counter({
+    name: `${metrics.prefix}copies_skipped_total`,
+    help: "Copies not written because the member had already handled the post live.",
+    labels: ["space", "group"],
+  });
   const position = metrics.gauge({
     name: `${metrics.prefix}fanout_position`,
     help: "Sequence of the last post that has been copied to every member.",
@@ -42,6 +47,7 @@ export function groupTelemetry({
     }
     const group = String(event.group);
     if (event.type === "copies") return copies.inc({ space, group }, event.count);
+    if (event.type === "skipped") return skipped.inc({ space, group }, event.count);
     if (event.type === "position") return position.set({ space, group }, event.position);
     if (event.type === "waiting") return waiting.set({ space, group }, (event.since ?? 0) / 1000);
     // `lost` refers to the group's lease, not to posts. The next holder reports the backlog, so clear it here.

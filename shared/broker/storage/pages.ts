@@ -8,16 +8,16 @@
  *    is not enough, because a publisher can forge both (`stored-headers.ts`).
  * 3. A message that nats.js cannot decode is fetched with a leader read and does not fail the page.
  */
-import type { MsgHdrs, NatsConnection, Subscription } from "@nats-io/transport-node";
+import type { Msg, MsgHdrs, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { jsApi } from "../../protocol/base/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
 import { Header } from "../../protocol/base/headers.ts";
 import { API_TIMEOUT_MS } from "../api.ts";
 import { fromApi, fromNats } from "../errors.ts";
 import { subscribeToReplies } from "../connection/inbox.ts";
-import { headersOf } from "../headers.ts";
+import { headerTextOf, headersOf } from "../headers.ts";
 import { type StoredEntry, leaderNext, leaderRead } from "./leader.ts";
-import { provenanceOf, withoutProvenance } from "./stored-headers.ts";
+import { parseHeaderText, provenanceOf, splitProvenance, withoutProvenance } from "./stored-headers.ts";
 
 export type PageRequest = {
   /** A subject or pattern of the stream. */
@@ -30,10 +30,14 @@ export type PageRequest = {
   readonly batch: number;
   /** The page ends with the message that exceeds this total size. */
   readonly maxBytes?: number;
+  /** Returns `headerText` instead of `headers` where possible, because parsing them is most of a page's cost. */
+  readonly rawHeaders?: boolean;
 };
 
+export type PageEntry = StoredEntry & { readonly headerText?: string };
+
 export type Page = {
-  readonly messages: readonly StoredEntry[];
+  readonly messages: readonly PageEntry[];
   /** True if there were no more messages at the time of the read. */
   readonly done: boolean;
   readonly nextSeq?: number;
@@ -57,7 +61,7 @@ export async function directPage(nc: NatsConnection, stream: string, request: Pa
   const subscription = subscribeToReplies(nc, batch + 1);
   try {
     nc.publish(jsApi.directGet(stream), JSON.stringify(body), { reply: subscription.getSubject() });
-    const read = await collect(subscription, action, request.upToSeq ?? Infinity);
+    const read = await collect(subscription, action, request);
     return read.unreadable ? await appendUnreadable(nc, stream, request, read.messages) : pageOf(read);
   } catch (thrown) {
     throw fromNats(thrown, action);
@@ -109,12 +113,18 @@ function pageOf({ messages, left }: Batch): Page {
   return { messages, done: false, nextSeq: last.seq + 1 };
 }
 
-async function collect(replies: Subscription, action: string, upToSeq: number): Promise<Batch> {
-  const messages: StoredEntry[] = [];
+async function collect(replies: Subscription, action: string, request: PageRequest): Promise<Batch> {
+  const { upToSeq = Infinity, rawHeaders = false } = request;
+  const messages: PageEntry[] = [];
   const deadline = setTimeout(() => replies.unsubscribe(), API_TIMEOUT_MS);
   try {
     for await (const message of replies) {
       deadline.refresh();
+      const entry = readCommonEntry(message, rawHeaders);
+      if (entry !== undefined && entry.seq <= upToSeq) {
+        messages.push(entry);
+        continue;
+      }
       const headers = headersOf(message);
       if (headers === "unreadable") return { messages, left: 1, unreadable: true };
       const provenance = provenanceOf(headers);
@@ -129,6 +139,16 @@ async function collect(replies: Subscription, action: string, upToSeq: number): 
     clearTimeout(deadline);
   }
   throw timeoutError(action);
+}
+
+/** Avoids the slow header parser of nats.js. Returns `undefined` for a status or an unusual header block. */
+function readCommonEntry(message: Msg, rawHeaders: boolean): PageEntry | undefined {
+  const split = splitProvenance(headerTextOf(message));
+  if (split === undefined) return undefined;
+  const { subject, seq, timeMs, headerText } = split;
+  const { data } = message;
+  if (rawHeaders) return { subject, seq, timeMs, headers: undefined, headerText, data };
+  return { subject, seq, timeMs, headers: parseHeaderText(headerText), data };
 }
 
 function timeoutError(action: string): CotalError {

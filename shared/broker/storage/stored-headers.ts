@@ -25,8 +25,12 @@ const utf8 = new TextDecoder();
 
 /** Parses a raw header block. Returns `undefined` if it has no valid header. */
 export function parseHeaders(block: Uint8Array): MsgHdrs | undefined {
+  return parseHeaderText(utf8.decode(block));
+}
+
+export function parseHeaderText(text: string): MsgHdrs | undefined {
   const parsed = headers();
-  for (const line of utf8.decode(block).split("\r\n").slice(1)) {
+  for (const line of text.split("\r\n").slice(1)) {
     const colon = line.indexOf(":");
     if (colon > 0) appendIfValid(parsed, line.slice(0, colon), line.slice(colon + 1).trim());
   }
@@ -57,6 +61,16 @@ export function provenanceOf(block: MsgHdrs | undefined): Provenance | undefined
     seq: Number(block.last(Header.StoredSequence)),
     timeMs: Date.parse(block.last(Header.StoredTime)),
   };
+}
+
+const BROKER_SUFFIX = new RegExp(`${BROKER_HEADERS.map((name) => `\r\n${name}: ([^\r\n]+)`).join("")}\r\n\r\n$`);
+
+/** Splits a header block that ends with the broker's headers. `headerText` is the publisher's part. */
+export function splitProvenance(text: string): (Provenance & { readonly headerText: string }) | undefined {
+  const match = BROKER_SUFFIX.exec(text);
+  if (match === null) return undefined;
+  const [, stream = "", subject = "", seq, time = ""] = match;
+  return { stream, subject, seq: Number(seq), timeMs: Date.parse(time), headerText: text.slice(0, match.index) };
 }
 
 /** Returns only the publisher's headers, or `undefined` if there are none. */

@@ -127,6 +127,7 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
     stream(names.dlv, [patterns.dlvAll, patterns.dlvMarkers], {
       max_msgs_per_subject: DLV_COUNT,
       duplicate_window: 2 * HOUR_NS,
+      allow_direct: true,
       allow_atomic: true,
       allow_msg_ttl: true,
       adjustable: HISTORY_LIMIT,

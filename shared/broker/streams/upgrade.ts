@@ -2,7 +2,7 @@
  * Upgrades streams created by an earlier version, in place. `ensure.ts` detects the drift.
  *
  * Invariants
- * 1. Only the flags in `UPGRADE_FLAGS` change, from off to on. That touches no messages and cannot be undone. Any other
+ * 1. Only the flags that `fieldsOf` lists change, from off to on. That touches no messages and cannot be undone. Any other
  *    drift remains.
  * 2. It is safe to run repeatedly and concurrently, because every run sets the same values.
  */
@@ -27,7 +27,9 @@ export function isUpgrade(space: string, { stream, field, expected, found }: Dri
 }
 
 function fieldsOf(space: string, stream: string): readonly (keyof StreamSettings)[] {
-  const { bucket } = spaceNames(space);
+  const { bucket, dlv } = spaceNames(space);
+  // Members catch up on their copies in pages.
+  if (stream === dlv) return ["allow_direct"];
   const keys = Object.keys(bucket).filter((key): key is BucketKey => key in bucket);
   const key = keys.find((candidate) => bucketStream(bucket[candidate]) === stream);
   return (key === undefined ? undefined : UPGRADE_FLAGS[key]) ?? [];

@@ -45,7 +45,7 @@ import {
   describeJoin,
 } from "./channel-state.ts";
 import type { Reads } from "../rpc/reads.ts";
-import { seenKey } from "../inbox/seen.ts";
+import { messageKey } from "../../protocol/chat/handled.ts";
 import { readWire } from "../headers.ts";
 
 export type ChannelsOptions = {
@@ -99,8 +99,11 @@ export function createChannels(options: ChannelsOptions): Channels {
     delivery: Delivery,
     source: { readonly historical: boolean; readonly seq?: number },
   ): boolean => {
-    if (delivery.from === options.hidden) return false;
-    const key = seenKey(delivery);
+    const key = messageKey(delivery);
+    if (delivery.from === options.hidden) {
+      if (key !== undefined && state.isMember) inFlight.skip(key);
+      return false;
+    }
     const hold = key === undefined ? undefined : inFlight.track(key, () => state.isMember);
     if (key !== undefined && hold === undefined) {
       events.count("duplicates");

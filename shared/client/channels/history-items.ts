@@ -3,7 +3,7 @@ import type { Events } from "../session/events.ts";
 import { type StoredDelivery, readLastMessages, readHistory } from "./history.ts";
 import { type InboxItem, makeItem } from "../inbox/item.ts";
 import type { Reads } from "../rpc/reads.ts";
-import { seenKey } from "../inbox/seen.ts";
+import { messageKey } from "../../protocol/chat/handled.ts";
 import type { HistoryOptions } from "../session/types.ts";
 
 type HistorySource = { readonly reads: Reads; readonly events: Events; readonly space: string };
@@ -18,7 +18,7 @@ export async function historyItems(
   const seen = new Set<string>();
   const items: InboxItem[] = [];
   const add = ({ delivery, seq }: StoredDelivery): void => {
-    const key = seenKey(delivery);
+    const key = messageKey(delivery);
     if (key !== undefined && seen.has(key)) return;
     if (key !== undefined) seen.add(key);
     items.push(makeItem(delivery, { historical: true, seq }));

@@ -14,10 +14,10 @@ import type { AckInfo } from "../../protocol/base/broker-subjects.ts";
 import { Header, isProvenance } from "../../protocol/base/headers.ts";
 import { type Delivery, type ReadResult, RejectReason, readDelivery } from "../../protocol/chat/message.ts";
 import type { Events } from "../session/events.ts";
-import type { InFlightMessages } from "./in-flight.ts";
+import type { AckHandle, InFlightMessages } from "./in-flight.ts";
 import type { Hold } from "./unacknowledged.ts";
 import { type InboxItem, makeItem } from "./item.ts";
-import { seenKey } from "./seen.ts";
+import { messageKey } from "../../protocol/chat/handled.ts";
 
 export type BackstopOptions = {
   /** The subject that this lifecycle's copies are stored under. */
@@ -33,6 +33,8 @@ export type Backstop = {
   readonly read: (message: Msg) => ReadResult;
   /** Queues a copy, or returns false for a duplicate or a post from `hidden`. `hold` is the copy's ack handle. */
   readonly receive: (delivery: Delivery, hold: Hold, message: Msg, ack: AckInfo) => boolean;
+  /** Like `receive`, for a copy from a page. `seq` is the sequence of the original post. */
+  readonly present: (delivery: Delivery, hold: AckHandle, seq: number) => boolean;
 };
 
 /** The maximum number of copies stored per member, assumed if a copy has no header that states it (§8). */
@@ -51,7 +53,36 @@ export function createBackstop(options: BackstopOptions): Backstop {
     hasWarned = isAtLimit;
   };
 
+  const present: Backstop["present"] = (delivery, hold, seq) => {
+    if (delivery.from === options.hidden) {
+      hold.ack();
+      return false;
+    }
+    const key = messageKey(delivery);
+    // A post without an id cannot be recognised as a duplicate.
+    if (key === undefined) {
+      events.received("chat");
+      options.deliver(makeItem(delivery, { hold, seq }));
+      return true;
+    }
+    // The post arrived live or from history and is not handled yet. This copy is acknowledged when it is.
+    if (inFlight.attach(key, hold)) {
+      events.count("duplicates");
+      return false;
+    }
+    const handle = inFlight.track(key, ALWAYS_EXPECTS_COPY, hold);
+    // The application has already handled the post.
+    if (handle === undefined) {
+      hold.ack();
+      return false;
+    }
+    events.received("chat");
+    options.deliver(makeItem(delivery, { hold: handle, seq }));
+    return true;
+  };
+
   return {
+    present,
     read: (message) => {
       const { source, stored } = (lastHeaders = readCopyHeaders(message));
       if (source === undefined || message.subject !== options.subject) {
@@ -63,32 +94,7 @@ export function createBackstop(options: BackstopOptions): Backstop {
       const { limit, sequence } = lastHeaders?.of === message ? lastHeaders : readCopyHeaders(message);
       lastHeaders = undefined;
       warnIfAtLimit(limit ?? DEFAULT_LIMIT, ack);
-      if (delivery.from === options.hidden) {
-        hold.ack();
-        return false;
-      }
-      const seq = Number(sequence ?? hold.seq);
-      const key = seenKey(delivery);
-      // A post without an id cannot be recognised as a duplicate.
-      if (key === undefined) {
-        events.received("chat");
-        options.deliver(makeItem(delivery, { hold, seq }));
-        return true;
-      }
-      // The post arrived live or from history and is not handled yet. This copy is acknowledged when it is.
-      if (inFlight.attach(key, hold)) {
-        events.count("duplicates");
-        return false;
-      }
-      const handle = inFlight.track(key, ALWAYS_EXPECTS_COPY, hold);
-      // The application has already handled the post.
-      if (handle === undefined) {
-        hold.ack();
-        return false;
-      }
-      events.received("chat");
-      options.deliver(makeItem(delivery, { hold: handle, seq }));
-      return true;
+      return present(delivery, hold, Number(sequence ?? hold.seq));
     },
   };
 }

@@ -115,7 +115,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
         }
         mailbox.pushGated(taker.gateFor(hold, item.id), item);
       },
-      ...(rail === "durable" ? { copies: createBackstop(copies) } : {}),
+      ...(rail === "durable" ? { copies: { ...createBackstop(copies), call: options.call } } : {}),
       onState: stateListener(rail, durable),
       now: options.now,
     });

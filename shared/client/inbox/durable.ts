@@ -19,7 +19,10 @@ import type { Events } from "../session/events.ts";
 import { type AckSubject, type Hold, type Identity, createHolds } from "./unacknowledged.ts";
 import { type InboxItem, makeItem } from "./item.ts";
 import { type PullState, createPullLoop } from "./pull.ts";
-import { type Seen, seenKey } from "./seen.ts";
+import type { Seen } from "./seen.ts";
+import { createCatchUp } from "./catch-up.ts";
+import type { Call } from "../rpc/caller.ts";
+import { messageKey } from "../../protocol/chat/handled.ts";
 import { readWire } from "../headers.ts";
 import { createLossDetector } from "./lost-deliveries.ts";
 
@@ -47,7 +50,7 @@ export type DurableOptions = {
   /** Passes an item on. `hold` tracks the unacknowledged message until the item's `ack` or `nak` is called. */
   readonly deliver: (item: InboxItem, hold: Hold) => void;
   /** Set only when reading stored copies of posts. It then parses and passes on each message, in place of `deliver`. */
-  readonly copies?: Backstop;
+  readonly copies?: Backstop & { readonly call: Call };
   readonly onState: (state: PullState, before: PullState) => void;
   readonly now: () => number;
 };
@@ -103,6 +106,16 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
   });
 
+  const catchUp =
+    options.copies &&
+    createCatchUp({
+      ...options.copies,
+      isIdle: (): boolean => holds.size() === 0 && loop.outstanding() === 0,
+      onAck: () => events.count("acked"),
+      onEnd: (): void => loop.kick(),
+      now: options.now,
+    });
+
   /** Handles one pulled message. If it was not needed, may return how many more are waiting, so that pulling slows. */
   const receive = (message: Msg): number | undefined => {
     const reply = message.reply === undefined ? undefined : shortAckSubject(message.reply);
@@ -114,6 +127,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     }
     backlog = ack.pending;
     losses?.onDelivery(reply, ack);
+    catchUp?.onPulled(ack);
     if (ack.deliveryCount > 1) events.count("redelivered");
     const read = options.copies?.read(message) ?? readWire(message);
     if (!read.ok) return terminate(reply, read.reason, read.detail);
@@ -159,7 +173,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     replyPrefix: options.replyLead,
     expiresMs: options.expiresMs,
     maxOutstanding: options.maxOutstanding,
-    freeCapacity: () => options.capacity - holds.size(),
+    freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),
     isUp: options.isUp,
     hasBacklog: () => backlog > 0,
     onMessage: receive,
@@ -178,9 +192,9 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
     held: holds.size,
     state: loop.state,
-    stopPulling: () => {
+    stopPulling: async () => {
       stopping = true;
-      return loop.stop();
+      await Promise.all([loop.stop(), catchUp?.stop()]);
     },
     nakAll: () => {
       holds.nakAll();
@@ -188,6 +202,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
     stop: () => {
       loop.close();
+      void catchUp?.stop();
       holds.stop();
       flush();
     },
@@ -196,7 +211,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
 
 /** Returns the keys by which duplicates are recognised. A message without an id matches only its own redeliveries. */
 function duplicateKeysOf(delivery: Delivery, seq: number): Identity {
-  const key = seenKey(delivery);
+  const key = messageKey(delivery);
   const { from, message } = delivery;
   return { key, same: key ?? digestOf(encoder.encode(JSON.stringify([seq, from, message.ts, message.parts]))) };
 }

@@ -19,20 +19,24 @@ export type InFlightMessages = {
    * Starts tracking a message, or returns `undefined` for a duplicate. `hold` is its durable copy, if that arrived
    * first; `expectsCopy` says whether one will come.
    */
-  readonly track: (key: string, expectsCopy: () => boolean, hold?: Hold) => AckHandle | undefined;
+  readonly track: (key: string, expectsCopy: () => boolean, hold?: AckHandle) => AckHandle | undefined;
   /** Attaches a durable copy. Returns false if the message is not in flight. */
-  readonly attach: (key: string, hold: Hold) => boolean;
+  readonly attach: (key: string, hold: AckHandle) => boolean;
+  /** Marks a post that the application will not see, and that expects a durable copy, as handled. */
+  readonly skip: (key: string) => void;
 };
 
-export function createInFlightMessages(seen: Seen): InFlightMessages {
+/** `report` is called for a post that was handled before its durable copy arrived. */
+export function createInFlightMessages(seen: Seen, report: Tracking["report"] = () => undefined): InFlightMessages {
   const byKey = new Map<string, InFlightMessage>();
   return {
     track: (key, expectsCopy, hold) => {
       if (byKey.has(key) || seen.has(key)) return undefined;
-      const message = new InFlightMessage({ key, expectsCopy, byKey, seen }, hold);
+      const message = new InFlightMessage({ key, expectsCopy, byKey, seen, report }, hold);
       byKey.set(key, message);
       return message;
     },
+    skip: report,
     attach: (key, hold) => {
       const message = byKey.get(key);
       message?.attach(hold);
@@ -46,15 +50,16 @@ type Tracking = {
   readonly expectsCopy: () => boolean;
   readonly byKey: Map<string, InFlightMessage>;
   readonly seen: Seen;
+  readonly report: (key: string) => void;
 };
 
 /** A class, to avoid allocating closures for each message. */
 class InFlightMessage implements AckHandle {
-  readonly holds: Hold[];
+  readonly holds: AckHandle[];
   readonly #tracking: Tracking;
   #shown: DeliveryCount | undefined;
 
-  constructor(tracking: Tracking, hold: Hold | undefined) {
+  constructor(tracking: Tracking, hold: AckHandle | undefined) {
     this.#tracking = tracking;
     this.holds = hold === undefined ? [] : [hold];
   }
@@ -63,7 +68,7 @@ class InFlightMessage implements AckHandle {
     this.#shown = item;
     for (const copy of this.holds) copy.trackDeliveries(item);
   }
-  attach(hold: Hold): void {
+  attach(hold: AckHandle): void {
     this.holds.push(hold);
     if (this.#shown !== undefined) hold.trackDeliveries(this.#shown);
   }
@@ -75,10 +80,11 @@ class InFlightMessage implements AckHandle {
   }
   /** Stops tracking the message. Returns false if it was already acknowledged or NAKed. */
   #isOver(isHandled: boolean): boolean {
-    const { key, expectsCopy, byKey, seen } = this.#tracking;
+    const { key, expectsCopy, byKey, seen, report } = this.#tracking;
     if (byKey.get(key) !== this) return false;
     byKey.delete(key);
     if (isHandled || (this.holds.length === 0 && !expectsCopy())) seen.add(key);
+    if (isHandled && this.holds.length === 0 && expectsCopy()) report(key);
     return true;
   }
 }

@@ -18,6 +18,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
+import { timerDelay } from "../../async/wait.ts";
 import { statusOf } from "../headers.ts";
 
 export type PullState = "unknown" | "ok" | "missing";
@@ -49,6 +50,7 @@ export type PullLoop = {
   readonly reconnected: () => void;
   readonly disconnected: () => void;
   readonly state: () => PullState;
+  readonly outstanding: () => number;
   /**
    * Stops pulling and waits until every outstanding pull is answered or expired. Late messages still reach `onMessage`.
    */
@@ -64,9 +66,9 @@ const STEADY_WINDOW = 4;
 const RETRY_MS = 250;
 /** No-responders replies must persist this long, because a leader change also causes them. */
 const MISSING_AFTER_MS = 1500;
-const TICK_MS = 250;
-/** Just under a second, so that pulling resumes on the fourth timer tick. */
-const THROTTLE_MS = 4 * TICK_MS - 50;
+const THROTTLE_MS = 1000;
+/** One pull is enough for messages that arrive further apart than this. More would only expire. */
+const SPARSE_MS = 250;
 const STOP_MARGIN_MS = 100;
 const STOP_POLL_MS = 10;
 
@@ -81,8 +83,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
   let unansweredCount = 0;
   let responseCount = 0;
   let isPinging = false;
-  let pausedUntil = 0;
   let stopping = false;
+  let lastMessageAt = Number.NEGATIVE_INFINITY;
+  let resumeTimer: NodeJS.Timeout | undefined;
 
   let generation = 0;
   let subscription: Subscription | undefined;
@@ -114,9 +117,18 @@ export function createPullLoop(options: PullOptions): PullLoop {
     responseCount += 1;
     setState("ok");
   };
+  const resume = (): void => {
+    clearTimeout(resumeTimer);
+    resumeTimer = undefined;
+    sendPulls();
+  };
+  const pause = (ms: number): void => {
+    clearTimeout(resumeTimer);
+    resumeTimer = setTimeout(resume, ms).unref();
+  };
   const onNoResponders = (): void => {
     noRespondersSince ??= now();
-    pausedUntil = now() + RETRY_MS;
+    pause(RETRY_MS);
     window = 1;
     if (now() - noRespondersSince >= MISSING_AFTER_MS) setState("missing");
   };
@@ -124,14 +136,17 @@ export function createPullLoop(options: PullOptions): PullLoop {
   /** After a duplicate: fetches the remaining backlog at once, then pauses (invariant 4). */
   const throttle = (backlog: number): void => {
     window = Math.max(1, Math.min(options.maxOutstanding, backlog));
-    if (backlog === 0) pausedUntil = now() + THROTTLE_MS;
+    if (backlog === 0) pause(THROTTLE_MS);
   };
   const growWindow = (): void => {
-    if (window < STEADY_WINDOW || options.hasBacklog()) window = Math.min(options.maxOutstanding, window * 2);
+    const isFrequent = now() - lastMessageAt < SPARSE_MS;
+    lastMessageAt = now();
+    if ((isFrequent && window < STEADY_WINDOW) || options.hasBacklog())
+      window = Math.min(options.maxOutstanding, window * 2);
   };
 
   const sendPulls = (): void => {
-    if (stopping || !options.isUp() || now() < pausedUntil) return;
+    if (stopping || !options.isUp() || resumeTimer !== undefined) return;
     if (nc.isClosed() || nc.isDraining()) return;
     subscription ??= subscribe();
     const want = Math.min(window, options.freeCapacity());
@@ -165,14 +180,14 @@ export function createPullLoop(options: PullOptions): PullLoop {
       window = Math.max(1, Math.floor(window / 2));
     } else if (code === 409) {
       // The durable was deleted, has a new leader or has too many pulls. The next pull shows which.
-      pausedUntil = now() + RETRY_MS;
+      pause(RETRY_MS);
       window = 1;
     } else {
       onNoResponders();
     }
   };
 
-  const tick = (): void => {
+  const expireLostPulls = (): void => {
     const time = now();
     let lost = 0;
     for (const [pull, deadline] of outstanding) {
@@ -185,6 +200,8 @@ export function createPullLoop(options: PullOptions): PullLoop {
       void countUnanswered();
     }
     sendPulls();
+    const [nextDeadline = time + GRACE_MS] = outstanding.values();
+    timer = setTimeout(expireLostPulls, timerDelay(nextDeadline - time));
   };
   /** Pings the broker after a pull got no response. If the ping succeeds, the fault lies with the durable. */
   const countUnanswered = async (): Promise<void> => {
@@ -202,7 +219,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       isPinging = false;
     }
   };
-  const timer = setInterval(tick, TICK_MS);
+  let timer = setTimeout(expireLostPulls, GRACE_MS);
 
   return {
     kick: sendPulls,
@@ -211,11 +228,11 @@ export function createPullLoop(options: PullOptions): PullLoop {
       abandonPulls();
       unansweredCount = 0;
       noRespondersSince = undefined;
-      pausedUntil = 0;
-      sendPulls();
+      resume();
     },
     state: () => state,
-    close: () => clearInterval(timer),
+    outstanding: () => outstanding.size,
+    close: () => clearTimeout(timer),
     stop: async () => {
       stopping = true;
       // A pull cannot be cancelled, and for a while after an unsubscribe the broker would still send it a message,
@@ -223,7 +240,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       // second.
       const isLive = (deadline: number): boolean => deadline - GRACE_MS + STOP_MARGIN_MS > now();
       while (options.isUp() && [...outstanding.values()].some(isLive)) await sleep(STOP_POLL_MS);
-      clearInterval(timer);
+      clearTimeout(timer);
       await subscription?.drain();
     },
   };

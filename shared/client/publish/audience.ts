@@ -3,19 +3,19 @@
  *
  * Invariants
  * 1. A lookup never fails a send or delays its publish. Whatever goes wrong, the audience is `unknown`.
- * 2. Answers are cached per destination, and refreshed in the background shortly before they expire.
+ * 2. Answers are cached per destination, and refreshed in the background shortly before they expire. A busy service
+ *    may extend their lifetime with `cacheMs`.
  * 3. On a cache miss the send's result waits at most `WAIT_MS`. After one such wait runs out, no send waits again
  *    until the delivery service has answered in time.
  * 4. Lookups for sends are limited in rate and concurrency, and pause after a failure.
  */
-import { PermissionViolationError } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import { isCode } from "../../broker/errors.ts";
 import { ReadCommand } from "../../grants/commands.ts";
 import { Audience, AudienceReason, type Destination, RecipientsArgs } from "../../protocol/api/recipients-shapes.ts";
 import { concreteChannel } from "../../protocol/base/channels.ts";
-import { type CotalError, ErrorCode, badRequest } from "../../protocol/base/errors.ts";
-import { EndpointName, parseRequestSubject } from "../../protocol/endpoint/grammar.ts";
+import { ErrorCode, badRequest } from "../../protocol/base/errors.ts";
+import { EndpointName } from "../../protocol/endpoint/grammar.ts";
 import type { Call } from "../rpc/caller.ts";
 
 export type AudienceCache = {
@@ -42,7 +42,7 @@ const NOT_PERMITTED: Audience = { state: "unknown", reason: AudienceReason.NotPe
 
 /** `now` returns monotonic milliseconds. */
 export function createAudienceCache(call: Call, now: () => number): AudienceCache {
-  const cache = new LRUCache<string, { audience: Audience; expiresAt: number }>({
+  const cache = new LRUCache<string, { audience: Audience; expiresAt: number; refreshAt: number }>({
     maxSize: MAX_DESTINATIONS,
     sizeCalculation: () => 1,
   });
@@ -55,8 +55,14 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
     const startedAt = now();
     try {
       const reply = await call(EndpointName.Delivery, ReadCommand.Recipients, destination, { deadlineMs: DEADLINE_MS });
-      const audience = Audience.parse(reply.data);
-      cache.set(keyOf(destination), { audience, expiresAt: now() + TTL_MS[audience.state] });
+      const { cacheMs, ...audience } = Audience.parse(reply.data);
+      const ttlMs = typeof cacheMs === "number" ? cacheMs : TTL_MS[audience.state];
+      const expiresAt = now() + ttlMs;
+      cache.set(keyOf(destination), {
+        audience,
+        expiresAt,
+        refreshAt: expiresAt - Math.max(REFRESH_AHEAD_MS, ttlMs / 5),
+      });
       isSlow = now() - startedAt > WAIT_MS;
       return audience;
     } catch (error) {
@@ -91,7 +97,7 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
     const key = keyOf(destination);
     const time = now();
     const entry = cache.get(key);
-    if (entry !== undefined && time < entry.expiresAt - REFRESH_AHEAD_MS) return entry.audience;
+    if (entry !== undefined && time < entry.refreshAt) return entry.audience;
     const cached = entry !== undefined && time < entry.expiresAt ? entry.audience : undefined;
     if (time < pause.until) return cached ?? pause.audience;
     const pending = inFlight.get(key) ?? startLimitedLookup(key, destination);
@@ -99,13 +105,6 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
   };
 
   return { forSend, lookUp: async (destination) => lookUp(validated(destination)) };
-}
-
-/** True if the broker denied a recipient lookup. That is normal for an older credential, and not worth an event. */
-export function isDeniedLookup({ cause }: CotalError): boolean {
-  if (!(cause instanceof PermissionViolationError)) return false;
-  const request = parseRequestSubject(cause.subject);
-  return request?.endpoint === EndpointName.Delivery && request.command === ReadCommand.Recipients;
 }
 
 function validated(destination: Destination): Destination {

@@ -11,7 +11,7 @@ import { type Connection, type ConnectionStatus, openConnection } from "../../br
 import type { CotalError } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../protocol/base/principals.ts";
 import { DEFAULT_LIMITS as SPACE_LIMITS } from "../../protocol/chat/space-settings.ts";
-import { Plane } from "../../protocol/base/subjects.ts";
+import { Plane, spaceSubjects } from "../../protocol/base/subjects.ts";
 import type { LivenessGrade } from "../../protocol/chat/liveness.ts";
 import type { RosterEntry } from "../../protocol/chat/presence.ts";
 import { createSentRequests } from "../tasks/sent-requests.ts";
@@ -32,7 +32,7 @@ import { type Limits, type SessionOptions, resolveLimits, resolveTarget } from "
 import { createPresence } from "../presence/presence.ts";
 import { probePlane } from "../presence/liveness-probe.ts";
 import { createDeliveryStatus } from "../publish/delivery-status.ts";
-import { createAudienceCache, isDeniedLookup } from "../publish/audience.ts";
+import { createAudienceCache } from "../publish/audience.ts";
 import { resolveName } from "../publish/recipient.ts";
 import { createPublisher } from "../publish/publisher.ts";
 import { pooledRandom } from "../random.ts";
@@ -45,6 +45,8 @@ import { type OwnedWatch, readRoster, watchRoster } from "../presence/roster.ts"
 import { createSeen } from "../inbox/seen.ts";
 import { createDeliveryOutageCheck } from "../tasks/delivery-availability.ts";
 import type { Sent, Session, Waiting } from "./types.ts";
+import { createHandledReporter } from "../inbox/handled-reporter.ts";
+import { isOptionalDenial } from "./optional-requests.ts";
 import { shutDown } from "./shutdown.ts";
 import { openIdentity } from "../auth/user-identity.ts";
 import { rememberBroker } from "./broker-address.ts";
@@ -136,7 +138,8 @@ function buildSession(deps: SessionDeps): {
   const goals = createSessionGoals({ nc, rail, caller, name: identity.name }, call);
   const compose = createComposer(identity, random, Date.now);
   const seen = createSeen();
-  const inFlight = createInFlightMessages(seen);
+  const handled = createHandledReporter(nc, spaceSubjects(space).handled(principal, identity.uid), denials);
+  const inFlight = createInFlightMessages(seen, handled.add);
   const mailbox = createMailbox<InboxItem>({
     liveCapacity: limits.liveCapacity,
     onDropped: (item) => {
@@ -209,6 +212,7 @@ function buildSession(deps: SessionDeps): {
 
   let draining: Promise<void> | undefined;
   const stopComponents = (): void => {
+    handled.flush();
     consumers.close();
     for (const reader of consumers.readers()) reader.stop();
     for (const watch of watches) watch.stop();
@@ -344,7 +348,7 @@ function emitStatus(events: Events, status: ConnectionStatus): void {
     case "up":
       return events.emit({ type: status.type, server: status.server });
     case "refused":
-      return isDeniedLookup(status.error) ? undefined : events.emit(status);
+      return isOptionalDenial(status.error) ? undefined : events.emit(status);
     case "slow":
       return undefined;
     default:

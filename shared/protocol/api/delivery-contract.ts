@@ -11,12 +11,13 @@ const write = { class: "ephemeral", effect: "write" } as const;
 
 export const DELIVERY_CLUSTER = defineCluster({
   urn: "ai.cotal.delivery.v1",
-  revision: 4,
+  revision: 5,
   commands: [
     { name: "evict-principals", ...write, input: shape.PrincipalsArgs, output: shape.PrincipalsAnswer },
     { name: "durable-join", ...write, input: shape.DurableJoinArgs, output: shape.Membership },
     { name: "durable-leave", ...write, input: shape.DurableLeaveArgs, output: shape.DurableLeaveAnswer },
     { name: "durable-list", ...read, input: shape.DurableListArgs, output: shape.DurableListAnswer },
+    { name: "durable-page", ...write, input: shape.DurablePageArgs, output: shape.DurablePageAnswer },
     { name: "principal-liveness", ...read, input: shape.PrincipalsArgs, output: shape.PrincipalsAnswer },
     { name: "anycast-status", ...read, input: shape.AnycastArgs, output: AnycastStatus },
     { name: "anycast-cancel", ...write, input: shape.AnycastArgs, output: AnycastStatus },

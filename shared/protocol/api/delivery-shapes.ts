@@ -195,3 +195,26 @@ export const GroupsShowAnswer = z.looseObject({
   inForce: groupCount,
   state: z.enum(["changed", "changing"]),
 });
+
+export const MAX_PAGE_COPIES = 1000;
+
+/** Identifies one of the caller's copies by its stream sequence and storage time. */
+const CopyCursor = z.strictObject({ seq: count.min(1), timeMs: count });
+export type CopyCursor = z.infer<typeof CopyCursor>;
+
+export const DurablePageArgs = z.strictObject({
+  /** The sequence at which the first page starts. It stays the same for later pages. */
+  from: count.min(1),
+  /** The last copy of the previous page. */
+  after: CopyCursor.optional(),
+  /** Acknowledges every copy from `from` up to this one. */
+  handled: CopyCursor.optional(),
+  limit: count.max(MAX_PAGE_COPIES),
+});
+export type DurablePageArgs = z.infer<typeof DurablePageArgs>;
+
+export type PagedCopy = [seq: number, timeMs: number, sourceSubject: string, sourceSeq: number, payload: string];
+export const DurablePageAnswer = z.looseObject({
+  copies: z.array(z.tuple([z.number(), z.number(), z.string(), z.number(), z.string()])),
+});
+export type DurablePageAnswer = z.infer<typeof DurablePageAnswer>;

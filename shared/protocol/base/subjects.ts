@@ -132,7 +132,12 @@ export function spaceSubjects(space: string) {
     dlv: (p: Principal, uid: string) => `${prefix}.dlv.${principalTokens(p)}.${uidToken(uid)}`,
     dlvAll: `${prefix}.dlv.>`,
     dlvMarker: (group: number) => `${prefix}.dlvpos.${groupToken(group)}`,
+    /** Records of skipped copies. Like markers, they are not backed up as copies. */
+    dlvSkipped: (block: number) => `${prefix}.dlvpos.skipped_${block}`,
     dlvMarkers: `${prefix}.dlvpos.*`,
+    /** A member's reports of the posts that it has handled live. */
+    handled: (p: Principal, uid: string) => `${prefix}.handled.${principalTokens(p)}.${uidToken(uid)}`,
+    handledAll: `${prefix}.handled.>`,
     epjAll: `${prefix}.epj.>`,
     epfAll: `${prefix}.epf.>`,
     epeAll: `${prefix}.epe.>`,
@@ -216,6 +221,11 @@ function isTarget({ kind, rest }: DeliverySubject): boolean {
     case DeliveryKind.Svc:
       return ROLE_TOKEN.test(rest);
   }
+}
+
+export function isHandledSubject(subject: string): boolean {
+  const [root, , kind] = subject.split(".");
+  return root === ROOT && kind === "handled";
 }
 
 /** The holder and role in a take request (§8.1). */

@@ -12,7 +12,7 @@ import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
 import { startAuthService } from "../../support/auth-service.ts";
 import { startSpace } from "../../support/space.ts";
 
-const { bucket } = spaceNames("main");
+const { bucket, dlv } = spaceNames("main");
 const LEDGER = bucketStream(bucket.auth);
 const text = (data: Uint8Array): string => new TextDecoder().decode(data);
 
@@ -47,6 +47,9 @@ describe.concurrent("a space of an earlier version", () => {
     await space.provisioner.kill("SIGTERM");
     const rows = await asAnEarlierVersion(store);
     expect((await drift(store)).map(({ field }) => field).toSorted()).toEqual(["allow_msg_ttl", "deny_delete"]);
+    const { config } = await streamState(store, dlv);
+    await store.request(jsApi.streamUpdate(dlv), JSON.stringify({ ...config, allow_direct: false }));
+    expect(await drift(store)).toContainEqual(expect.objectContaining({ stream: dlv, field: "allow_direct" }));
     await space.provisioner.restart();
     expect(await drift(store)).toEqual([]);
     expect(await rowsOf(store)).toEqual(expect.arrayContaining(rows.filter(([key]) => !key.startsWith("gate."))));

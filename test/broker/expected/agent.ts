@@ -44,6 +44,7 @@ export function agent(who: Who): Expected[] {
         ...pub(`cotal.${s}.live.manager.${me}`, `cotal.${s}.live.delivery.${me}`, `$KV.cotal_presence_${s}.${me}`),
         ...pub(`cotal.${s}.ep.one.*.describe.${caller(who)}.*`),
         ...callsOf("auth", who, "handle-issue", "handle-redeem", "handle-revoke", "handle-list"),
+        ...pub(`cotal.${s}.handled.${caller(who)}`),
         ...calls(who, "space", "anchors"),
         ...callsOf("delivery", who, ...MEMBER_READS),
         ...calls(who, "register", "caller-view", "checkpoint", "record", "handle-check", "trait-check"),
@@ -54,6 +55,7 @@ export function agent(who: Who): Expected[] {
           "durable-join",
           "durable-leave",
           "durable-list",
+          "durable-page",
           "proof",
           "recipients",
           "own-dms",
@@ -108,6 +110,7 @@ export function agent(who: Who): Expected[] {
           `cotal.${s}.chat.${who.owner}.*.general`,
         ),
         // Forged senders and recipients.
+        ...pub(`cotal.${s}.handled.${caller(sibling)}`, `cotal.${s}.handled.${me}.${stranger.uid}`),
         ...pub(
           `cotal.${s}.inst.${me}.${who.owner}.*`,
           `cotal.${s}.inst.${dot(stranger)}.${me}.x`,

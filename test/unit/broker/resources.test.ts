@@ -29,7 +29,14 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
   [
     "DLV_team",
     ["cotal.team.dlv.>", "cotal.team.dlvpos.*"],
-    { max_msgs_per_subject: 1000, discard: "old", duplicate_window: 7200e9, allow_atomic: true, allow_msg_ttl: true },
+    {
+      max_msgs_per_subject: 1000,
+      discard: "old",
+      duplicate_window: 7200e9,
+      allow_direct: true,
+      allow_atomic: true,
+      allow_msg_ttl: true,
+    },
   ],
   ["EPJ_team", ["cotal.team.epj.>"], { discard: "new", duplicate_window: 100e6, max_age: 7 * 86_400e9 }],
   ["EPF_team", ["cotal.team.epf.>"], { discard: "new", allow_direct: true, deny_delete: true, deny_purge: true }],
@@ -148,6 +155,7 @@ describe("PH.02 stream configuration", () => {
     expect(direct.toSorted()).toEqual(
       [
         "CHAT",
+        "DLV",
         "SRV",
         "EPC",
         "EPF",

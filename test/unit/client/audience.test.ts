@@ -25,6 +25,15 @@ test("a steady sender waits for the first lookup only", async () => {
   expect(call).toHaveBeenCalledTimes(3);
 });
 
+test("the service can extend the lifetime of an answer", async () => {
+  const { call, forSend } = setUp();
+  call.mockResolvedValue({ ...reply("online"), data: { state: "online", cacheMs: 20_000 } });
+  await forSend(channel("a"));
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(forSend(channel("a"))).toEqual({ state: "online" });
+  expect(call).toHaveBeenCalledTimes(1);
+});
+
 test("an expired answer is not reported", async () => {
   const { call, forSend } = setUp();
   await forSend(channel("a"));

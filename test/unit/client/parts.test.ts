@@ -3,7 +3,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createEvents } from "../../../shared/client/session/events.ts";
 import { Lane, createMailbox } from "../../../shared/client/inbox/mailbox.ts";
-import { createSeen, seenKey } from "../../../shared/client/inbox/seen.ts";
+import { createSeen } from "../../../shared/client/inbox/seen.ts";
+import { messageKey } from "../../../shared/protocol/chat/handled.ts";
 import { type Holds, createHolds } from "../../../shared/client/inbox/unacknowledged.ts";
 import { pooledRandom } from "../../../shared/client/random.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
@@ -76,7 +77,7 @@ describe("W4.10: deduplication", () => {
   };
 
   test("keys on kind, sender and id without collisions, and skips empty ids", () => {
-    expect(seenKey(delivery(""))).toBeUndefined();
+    expect(messageKey(delivery(""))).toBeUndefined();
     const ids = fc.string({ unit: "binary", minLength: 1, maxLength: 400 }).filter((id) => id.isWellFormed());
     fc.assert(
       fc.property(
@@ -85,12 +86,12 @@ describe("W4.10: deduplication", () => {
         fc.constantFrom("local.eve", "local.fay"),
         fc.constantFrom("local.eve", "local.fay"),
         (a, b, x, y) => {
-          expect(seenKey(delivery(a, x)) === seenKey(delivery(b, y))).toBe(a === b && x === y);
-          expect((seenKey(delivery(a, x)) ?? "").length).toBeLessThan(300);
+          expect(messageKey(delivery(a, x)) === messageKey(delivery(b, y))).toBe(a === b && x === y);
+          expect((messageKey(delivery(a, x)) ?? "").length).toBeLessThan(300);
         },
       ),
     );
-    expect(seenKey(delivery("a", "local.eve", "cotal.main.svc.r.local.eve"))).not.toBe(seenKey(delivery("a")));
+    expect(messageKey(delivery("a", "local.eve", "cotal.main.svc.r.local.eve"))).not.toBe(messageKey(delivery("a")));
   });
 
   test("is bounded, and forgets the oldest", () => {

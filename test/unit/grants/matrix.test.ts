@@ -256,6 +256,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
           `${P}.svc.*.${me}`,
           `${P}.live.manager.${me}`,
           `${P}.live.delivery.${me}`,
+          `${P}.handled.${me}.${scope.holder.uid}`,
           `${P}.take.${scope.role ?? "-"}.${me}`,
         ];
         const published = profileRows("agent", scope).filter(
@@ -497,6 +498,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         `pub cotal.main.inst.*.*.${me}`,
         `pub cotal.main.svc.*.${me}`,
         `pub cotal.main.take.reviewer.${me}`,
+        "pub cotal.main.handled.<me>",
         `pub cotal.main.live.manager.${me}`,
         `pub cotal.main.live.delivery.${me}`,
         `pub $KV.cotal_presence_main.${me}`,
@@ -518,6 +520,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "durable-join",
           "durable-leave",
           "durable-list",
+          "durable-page",
           "anycast-status",
           "anycast-cancel",
           "anycast-takes",

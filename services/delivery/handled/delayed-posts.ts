@@ -1,0 +1,55 @@
+/**
+ * Delays posts on their way to fan-out, until online members have had time to report them as handled.
+ *
+ * Invariants
+ * 1. Posts keep their order. A delayed post is above the marker, so the next writer reads it again after a crash.
+ * 2. The oldest page is released early if too much is waiting, so a backlog is copied at full speed.
+ */
+import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
+import { REPORT_INTERVAL_MS } from "../../../shared/protocol/chat/handled.ts";
+import type { Posts } from "../fanout/posts.ts";
+
+export const COPY_DELAY_MS = REPORT_INTERVAL_MS + 500;
+/** The time between reads while posts are delayed. Joins and leaves wait for the next read. */
+const READ_INTERVAL_MS = 250;
+const MAX_POSTS = 4000;
+const MAX_BYTES = 4 * 1024 * 1024;
+
+export type DelayedPosts = {
+  /** Reads a page, and returns the posts that are due. Without `shouldDelay`, all are. */
+  readonly next: (shouldDelay: boolean) => Promise<readonly StoredEntry[]>;
+  /** How long to wait before calling `next` again, or `undefined` if no post is delayed. */
+  readonly pauseMs: () => number | undefined;
+};
+
+type DelayedPage = { readonly entries: readonly StoredEntry[]; readonly bytes: number; readonly dueAt: number };
+
+/** `now` returns monotonic milliseconds. */
+export function delayPosts(posts: Posts, now: () => number): DelayedPosts {
+  const pages: DelayedPage[] = [];
+  let [count, totalBytes] = [0, 0];
+  return {
+    next: async (shouldDelay) => {
+      const entries = await posts.next();
+      if (entries.length > 0) {
+        const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+        pages.push({ entries, bytes, dueAt: now() + COPY_DELAY_MS });
+        count += entries.length;
+        totalBytes += bytes;
+      }
+      const due: StoredEntry[] = [];
+      for (let [page] = pages; page !== undefined; [page] = pages) {
+        if (shouldDelay && page.dueAt > now() && count <= MAX_POSTS && totalBytes <= MAX_BYTES) break;
+        pages.shift();
+        count -= page.entries.length;
+        totalBytes -= page.bytes;
+        due.push(...page.entries);
+      }
+      return due;
+    },
+    pauseMs: () => {
+      if (pages.length === 0) return undefined;
+      return posts.hasBacklog() ? 0 : READ_INTERVAL_MS;
+    },
+  };
+}

@@ -1,0 +1,82 @@
+/**
+ * Remembers which posts members have recently reported as handled. Every process receives every report, because a
+ * member does not know which one writes its copies.
+ *
+ * Invariants
+ * 1. A report affects only the lifecycle in its subject, which the broker has authorised.
+ * 2. Forgetting or ignoring a report is always safe: the copies are then stored.
+ * 3. Reports are used only while many members send them, so a few cannot make fan-out wait.
+ */
+import type { NatsConnection, Subscription } from "@nats-io/transport-node";
+import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { parseHandledReport } from "../../../shared/protocol/chat/handled.ts";
+
+export type HandledReports = {
+  readonly add: (lifecycle: string, payload: Uint8Array) => void;
+  readonly has: (lifecycle: string, key: string) => boolean;
+  /** Whether enough is being reported that fan-out should wait for reports. */
+  readonly isBusy: () => boolean;
+};
+
+/** A report is retained for one to two periods. The limits below apply to each period. */
+const PERIOD_MS = 10_000;
+export const BUSY_MEMBERS = 32;
+export const BUSY_KEYS = 1000;
+const MAX_MEMBER_BYTES = 256 * 1024;
+const MAX_BYTES = 16 * 1024 * 1024;
+const MAX_KEYS = 250_000;
+
+type Period = {
+  readonly bytesByMember: Map<string, number>;
+  readonly membersByKey: Map<string, Set<string>>;
+  bytes: number;
+  keys: number;
+};
+
+const emptyPeriod = (): Period => ({ bytesByMember: new Map(), membersByKey: new Map(), bytes: 0, keys: 0 });
+
+/** `now` returns monotonic milliseconds. */
+export function createHandledReports(now: () => number): HandledReports {
+  let [current, previous] = [emptyPeriod(), emptyPeriod()];
+  let startedAt = now();
+  const expire = (): void => {
+    const age = now() - startedAt;
+    if (age < PERIOD_MS) return;
+    previous = age < 2 * PERIOD_MS ? current : emptyPeriod();
+    current = emptyPeriod();
+    startedAt += age - (age % PERIOD_MS);
+  };
+  return {
+    add: (lifecycle, payload) => {
+      expire();
+      const { bytesByMember, membersByKey } = current;
+      const memberBytes = (bytesByMember.get(lifecycle) ?? 0) + payload.length;
+      if (memberBytes > MAX_MEMBER_BYTES || current.bytes > MAX_BYTES || current.keys > MAX_KEYS) return;
+      bytesByMember.set(lifecycle, memberBytes);
+      current.bytes += payload.length;
+      for (const key of parseHandledReport(payload)) {
+        membersByKey.set(key, (membersByKey.get(key) ?? new Set<string>()).add(lifecycle));
+        current.keys += 1;
+      }
+    },
+    has: (lifecycle, key) => [current, previous].some(({ membersByKey }) => membersByKey.get(key)?.has(lifecycle)),
+    isBusy: () => {
+      expire();
+      return [current, previous].some(
+        ({ bytesByMember, keys }) => bytesByMember.size >= BUSY_MEMBERS && keys >= BUSY_KEYS,
+      );
+    },
+  };
+}
+
+export function subscribeToReports(front: NatsConnection, space: string, reports: HandledReports): Subscription {
+  const { handledAll } = spaceSubjects(space);
+  const prefix = handledAll.slice(0, -1);
+  return front.subscribe(handledAll, {
+    callback: (error, message) => {
+      // A client can direct a message that it pulls to any subscription. That keeps its stored subject and has a reply.
+      if (error !== null || message.reply || !message.subject.startsWith(prefix)) return;
+      reports.add(message.subject.slice(prefix.length), message.data);
+    },
+  });
+}

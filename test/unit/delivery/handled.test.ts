@@ -1,0 +1,55 @@
+/** Reports of posts handled live, and the delay that gives them time to arrive. */
+import { expect, test } from "vitest";
+import { COPY_DELAY_MS, delayPosts } from "../../../services/delivery/handled/delayed-posts.ts";
+import { BUSY_KEYS, BUSY_MEMBERS, createHandledReports } from "../../../services/delivery/handled/reports.ts";
+import { createInFlightMessages } from "../../../shared/client/inbox/in-flight.ts";
+import { createSeen } from "../../../shared/client/inbox/seen.ts";
+import { encodeJson } from "../../../shared/protocol/base/json.ts";
+
+test("a session reports only handled posts that expect a copy", () => {
+  const reported: string[] = [];
+  const { track } = createInFlightMessages(createSeen(), (key) => reported.push(key));
+  track("unread", () => true);
+  track("rejected", () => true)?.nak(0);
+  track("live channel", () => false)?.ack();
+  track("handled", () => true)?.ack();
+  expect(reported).toEqual(["handled"]);
+});
+
+test("a report counts only for its sender, and is ignored if invalid or too large", () => {
+  const reports = createHandledReports(() => 0);
+  reports.add("valid", encodeJson(["post"]));
+  reports.add("invalid", encodeJson(["post", 1]));
+  reports.add("large", encodeJson(["post", "x".repeat(300_000)]));
+  expect(["valid", "invalid", "large", "silent"].filter((member) => reports.has(member, "post"))).toEqual(["valid"]);
+});
+
+test("a space is busy only while many members report", () => {
+  let time = 0;
+  const reports = createHandledReports(() => time);
+  for (let n = 0; n < BUSY_MEMBERS; n += 1) {
+    expect(reports.isBusy()).toBe(false);
+    reports.add(`m${n}`, encodeJson(Array.from({ length: BUSY_KEYS }, String)));
+  }
+  time = 15_000;
+  expect(reports.isBusy()).toBe(true);
+  time = 20_000;
+  expect(reports.isBusy()).toBe(false);
+});
+
+test("posts are released in order when they are due, too large or no longer delayed", async () => {
+  let [time, seq, bytes] = [0, 0, 1];
+  const read = async () => [
+    { seq: (seq += 1), subject: "", timeMs: 0, headers: undefined, data: new Uint8Array(bytes) },
+  ];
+  const posts = delayPosts({ next: read, hasBacklog: () => false }, () => time);
+  const next = async (shouldDelay: boolean) => (await posts.next(shouldDelay)).map((entry) => entry.seq);
+  expect(await next(true)).toEqual([]);
+  time = COPY_DELAY_MS;
+  expect(await next(true)).toEqual([1]);
+  bytes = 3_000_000;
+  expect(await next(true)).toEqual([]);
+  expect(await next(true)).toEqual([2, 3]);
+  expect(await next(false)).toEqual([4, 5]);
+  expect(posts.pauseMs()).toBeUndefined();
+});
