@@ -218,7 +218,7 @@ describe("A.05 the trust initialiser names bad input without quoting or repairin
   ] as const)("%s, and half of %s", async (what, file) => {
     const path = join(root, file);
     const half = readFileSync(path, "utf8").slice(0, 20);
-    const mend = spoil(path, () => half);
+    const repair = spoil(path, () => half);
     try {
       const before = picture(root);
       const { code, out } = await run(what === "broker" ? ["broker"] : ["spaces", "main"]);
@@ -226,7 +226,7 @@ describe("A.05 the trust initialiser names bad input without quoting or repairin
       expect([out.includes(half), out.includes("restore that file from a copy of its folder")]).toEqual([false, true]);
       expect(picture(root)).toEqual(before);
     } finally {
-      mend();
+      repair();
     }
   });
 
