@@ -107,7 +107,9 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     calls: () => call,
   };
   const planeDeps = createPlaneDeps(source);
-  const authority = createAuthority(planeDeps);
+  // A leader read costs the broker much less on a connection with a small JWT.
+  const reader = roles.edge ? await connect("logins", await credential("ledger-reader", identity.store, {})) : store;
+  const authority = createAuthority(planeDeps, brokerLedgerStore(reader.nc, writer, space).read);
   const chatDeps = createChatDeps(source, planeDeps, options.chat.slotsPerOwner);
   if (roles.plane) {
     const managed = managedCommands(planeDeps, createRunDeps(source, planeDeps, keys), options.onResume);
@@ -141,7 +143,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),
       connection: limits.agent,
-      isReady: () => store.isUp(),
+      isReady: () => store.isUp() && reader.isUp(),
     });
     scope.onStop(edge.stopIntake);
     scope.reopenOn(edge.ended);

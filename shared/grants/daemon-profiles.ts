@@ -314,6 +314,13 @@ export function authLedgerRows(scope: HolderScope): Row[] {
   ];
 }
 
+/** Keep this list short: the broker copies the caller's JWT into every JetStream API request, and parses it again. */
+export function ledgerReaderRows(scope: HolderScope): Row[] {
+  const { auth, records, sessions } = spaceNames(scope.space).bucket;
+  const streams = [auth, records, sessions].map(bucketStream);
+  return [inbox(store, scope), ...streams.map((stream) => pub(store, jsApi.messageGet(stream), "§13.9 leader reads"))];
+}
+
 /** Selects the store that a ledger scanner enumerates. */
 export type ScannerScope = HolderScope & { readonly scans: ScannedStore };
 

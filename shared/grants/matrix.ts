@@ -47,6 +47,7 @@ import {
   deprovisionerRows,
   daemonBootstrapRows,
   historyPurgerRows,
+  ledgerReaderRows,
   ledgerRows,
   ledgerScannerRows,
   provisionerAdminRows,
@@ -221,6 +222,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: authLedgerRows,
+  }),
+  "ledger-reader": built<HolderScope>({
+    summary: "reads the ledger rows that decide a login",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: ledgerReaderRows,
   }),
   "ledger-scanner": built<ScannerScope>({
     summary: "enumerates one store of the ledger for the authority plane, through one consumer",

@@ -64,8 +64,9 @@ export type Claims = {
 /** Encodes and signs. `iss`, `jti` and the version of the claims are added. */
 export function signedJwt(claims: Claims, signer: SigningKey): string {
   const payload = { ...claims, iss: signer.publicKey, nats: { ...claims.nats, version: 2 } };
-  const jti = createHash("sha256").update(JSON.stringify(payload)).digest("base64url");
-  const text = `${HEADER}.${base64url(Buffer.from(JSON.stringify({ ...payload, jti })))}`;
+  const json = JSON.stringify(payload);
+  const jti = createHash("sha256").update(json).digest("base64url");
+  const text = `${HEADER}.${base64url(Buffer.from(`${json.slice(0, -1)},"jti":"${jti}"}`))}`;
   return `${text}.${base64url(signer.sign(Buffer.from(text)))}`;
 }
 

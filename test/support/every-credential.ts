@@ -114,6 +114,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "auth-callout":
     case "auth-edge":
     case "auth-ledger":
+    case "ledger-reader":
     case "history-purger":
     case "registrar":
     case "daemon-entrant":

@@ -11,7 +11,8 @@ import { createRecordConnect } from "./record-connect.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import { chooseView } from "./views.ts";
 
-export function createAuthority(deps: PlaneDeps): Authority & ActorAdministration {
+/** `read` is used for the checks of a login. */
+export function createAuthority(deps: PlaneDeps, read?: PlaneDeps["ledger"]["read"]): Authority & ActorAdministration {
   const enqueue = createKeyedTaskQueue();
   return {
     readActor: (who) => readActor(deps.ledger, who),
@@ -23,7 +24,7 @@ export function createAuthority(deps: PlaneDeps): Authority & ActorAdministratio
       return chooseView(deps, row, request);
     },
     managersOf: (owner) => ownManagers(deps, owner),
-    ...createCheck(deps),
+    ...createCheck(read === undefined ? deps : { ...deps, ledger: { ...deps.ledger, read } }),
     recordConnect: createRecordConnect(deps),
     ...createAdministration(deps),
   };
