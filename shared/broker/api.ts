@@ -23,7 +23,7 @@ export async function apiRequest(
 ): Promise<Json> {
   let data: Uint8Array;
   try {
-    ({ data } = await request(nc, subject, body === undefined ? "" : JSON.stringify(body), { timeoutMs }));
+    ({ data } = await request(nc, subject, body === undefined ? "" : Buffer.from(JSON.stringify(body)), { timeoutMs }));
   } catch (thrown) {
     throw fromNats(thrown, action);
   }

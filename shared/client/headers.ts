@@ -4,6 +4,7 @@
  */
 import type { Msg } from "@nats-io/transport-node";
 import { headersOf } from "../broker/headers.ts";
+import { Header } from "../protocol/base/headers.ts";
 import { type ReadResult, RejectReason, readDelivery } from "../protocol/chat/message.ts";
 
 /** The code of a broker status message, or `undefined` for any other message. */
@@ -14,9 +15,23 @@ export function statusOf(message: Msg): number | undefined {
 
 /** Parses and validates a received message. Never throws. */
 export function readWire(message: Msg): ReadResult {
+  if (hasOnlyMessageId(message)) return readDelivery(message.subject, message.data);
   const headers = headersOf(message);
   if (headers === "unreadable") {
     return { ok: false, reason: RejectReason.MalformedEnvelope, detail: "its headers are malformed" };
   }
   return readDelivery(message.subject, message.data, headers?.keys() ?? []);
+}
+
+const ID_BLOCK_START = Buffer.from(`NATS/1.0\r\n${Header.MsgId}: `);
+const BLOCK_END_BYTES = 4;
+const CARRIAGE_RETURN = 13;
+
+/**
+ * Recognises the usual header block without decoding it, which takes a fifth of the time to receive a post. `_rdata`
+ * is where nats.js keeps the headers and payload. Without it, the result is false.
+ */
+function hasOnlyMessageId({ _rdata: raw, data }: Msg & { readonly _rdata?: Uint8Array }): boolean {
+  if (raw === undefined || !ID_BLOCK_START.every((byte, at) => raw[at] === byte)) return false;
+  return raw.indexOf(CARRIAGE_RETURN, ID_BLOCK_START.length) === raw.length - data.length - BLOCK_END_BYTES;
 }

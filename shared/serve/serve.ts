@@ -12,6 +12,7 @@
  * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { enablePooledWrites } from "../broker/connection/pooled-writes.ts";
 import { hasProvenance } from "../protocol/base/headers.ts";
 import { dotForm } from "../protocol/base/principals.ts";
 import type { Contract } from "../protocol/contract/contract.ts";
@@ -83,6 +84,7 @@ export type ServedEndpoint = {
 /** Starts serving. Resolves once the broker has processed every subscription. */
 export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoint> {
   const { nc, space, endpoint, instanceId, epoch, contract, now, onServed } = options;
+  enablePooledWrites(nc);
   const commands = servedCommands(contract, options.handlers, options.checkTarget !== undefined);
   const responder: Responder = {
     endpoint,
@@ -133,7 +135,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
       return;
     }
     if (isStoredCopy(message)) return drop();
-    const work = answer(subject, message.data).finally(() => running.delete(work));
+    const work = answer(subject, message.data).then(() => void running.delete(work));
     running.add(work);
   };
   const { connectionFor = () => nc } = options;

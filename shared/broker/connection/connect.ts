@@ -26,6 +26,7 @@ import {
   validateConnection,
 } from "./login-errors.ts";
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
+import { enablePooledWrites } from "./pooled-writes.ts";
 import { enableFastRequests } from "./requests.ts";
 import { monitorConnection } from "./monitor.ts";
 import { type ReconnectGate, type CredentialProvider, createReconnectGate } from "./credential-provider.ts";
@@ -93,6 +94,7 @@ async function connectWithRetries(
       const rejection = validateConnection(nc, options, auth);
       if (rejection === undefined) {
         enableFastRequests(nc);
+        enablePooledWrites(nc);
         return nc;
       }
       await nc.close();

@@ -110,7 +110,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       return false;
     }
     events.received("chat");
-    mailbox.push(lane, makeItem(delivery, hold === undefined ? source : { ...source, hold }));
+    mailbox.push(lane, makeItem(delivery, hold === undefined ? source : { hold, ...source }));
     return true;
   };
 

@@ -126,6 +126,7 @@ function publishChannel(channelName: string): string {
 
 function mentionsOf(content: Content, explicit: readonly string[] | undefined): string[] {
   const names = explicit ?? (typeof content === "string" ? extractMentions(content) : []);
+  if (names.length === 0) return [];
   const lower = [...new Set(names.map(normaliseMention))];
   if (lower.length > MAX_MENTIONS) {
     throw badRequest(`a message can mention at most ${MAX_MENTIONS} peers, but this one mentions ${lower.length}`);

@@ -71,7 +71,6 @@ type Pending = {
 const SWEEP_MS = 100;
 /** Header size apart from the id: `NATS/1.0`, the header name and line endings. */
 const HEADER_OVERHEAD = 64;
-const encoder = new TextEncoder();
 
 export function createPublisher(options: PublisherOptions): Publisher {
   const { nc, denials, now } = options;
@@ -99,8 +98,6 @@ export function createPublisher(options: PublisherOptions): Publisher {
       bySubject.delete(entry.publication.subject);
     }
     if (pending.size === 0) {
-      clearInterval(sweeper);
-      sweeper = undefined;
       for (const wake of idleWaiters) wake();
       idleWaiters.clear();
     }
@@ -149,7 +146,12 @@ export function createPublisher(options: PublisherOptions): Publisher {
     }
   };
 
+  /** Stops its own timer when idle, so that a run of sends does not start one each. */
   const sweep = (): void => {
+    if (pending.size === 0) {
+      clearInterval(sweeper);
+      sweeper = undefined;
+    }
     const time = now();
     // All entries have the same timeout, so the map is in deadline order.
     for (const entry of pending.values()) {
@@ -160,7 +162,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
 
   return {
     publish: (publication) => {
-      const bytes = encoder.encode(publication.payload);
+      const bytes = Buffer.from(publication.payload);
       const rejection = closed
         ? notSentError("the session is closed")
         : checkLimits(options, publication, bytes, pending.size, pendingBytes);
@@ -191,6 +193,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
     settled: (timeoutMs) => waitUntilIdle(pending, idleWaiters, timeoutMs),
     close: () => {
       closed = true;
+      clearInterval(sweeper);
       subscription.unsubscribe();
       for (const entry of pending.values()) {
         fail(entry, entry.sent ? ackTimeoutError(options.timeoutMs) : notSentError("the session was closed"));

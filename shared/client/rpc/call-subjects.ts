@@ -13,12 +13,15 @@ const MAX_CACHED = 256;
 /** Has the same length as a real nonce. */
 const PLACEHOLDER_NONCE = "n".repeat(26);
 
-type Subjects = { readonly request: string; readonly reply: string };
+export type CallSubjects = { readonly request: string; readonly reply: string };
 
-export function createCallSubjects(space: string, caller: Caller): (address: CallAddress, nonce: string) => Subjects {
+export function createCallSubjects(
+  space: string,
+  caller: Caller,
+): (address: CallAddress, nonce: string) => CallSubjects {
   const rails = endpointSubjects(space);
-  const cache = new Map<string, Subjects>();
-  const build = (address: CallAddress, nonce: string): Subjects => ({
+  const cache = new Map<string, CallSubjects>();
+  const build = (address: CallAddress, nonce: string): CallSubjects => ({
     request: rails.request(address, caller, nonce),
     reply: rails.replyTo(caller, nonce, address.endpoint),
   });

@@ -140,9 +140,9 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     if (addressed.who !== undefined) await checkPeer(options, addressed.who);
     return {
       address: {
-        ...to,
         endpoint,
         command: command.name,
+        ...to,
         ...(addressed.block === undefined ? {} : { target: addressed.block }),
       },
       digests: { inputDigest: command.inputDigest, outputDigest: command.outputDigest },

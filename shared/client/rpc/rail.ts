@@ -22,9 +22,10 @@ import type { EndpointReply } from "../../protocol/endpoint/envelope.ts";
 import type { Caller, Incarnation } from "../../protocol/endpoint/grammar.ts";
 import { outcomeOf } from "../../protocol/endpoint/outcome.ts";
 import { tailOf } from "../../protocol/endpoint/rails.ts";
-import { createCallSubjects } from "./call-subjects.ts";
+import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
 import type { DenialWatch } from "../session/denials.ts";
 import { createDeadlines } from "../../broker/connection/deadlines.ts";
+import { enablePooledWrites } from "../../broker/connection/pooled-writes.ts";
 import { createUnsubscribeBatcher } from "./unsubscribe-batcher.ts";
 import {
   closedAfterSend,
@@ -85,18 +86,21 @@ type RequestHandlers = {
   readonly onNoResponders: () => void;
   readonly onEnd: (error: CotalError) => void;
 };
-type PendingRequest = RequestHandlers & { readonly label: string; readonly request: string; readonly reply: string };
+type PendingRequest = { readonly handlers: RequestHandlers; readonly subjects: CallSubjects; readonly label: string };
 
 export function createRail(options: RailOptions): Rail {
   const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
+  enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
   const unsubscribes = createUnsubscribeBatcher();
   const deadlines = createDeadlines();
   const epochs = new LRUCache<string, number>({ max: MAX_EPOCHS });
+  /** Saves the lookup in `epochs` while one instance keeps answering. */
+  let lastAccepted: (Incarnation & { readonly endpoint: string }) | undefined;
   /** Pending requests by nonce. */
   const pending = new Map<string, PendingRequest>();
   // Unique per transport, because the broker sends "no responders" to only one matching subscription of a connection.
-  const noRespondersPrefix = `${options.inboxPrefix}.nr.${generateNonce(options.random)}.`;
+  const noRespondersPrefix = `${options.inboxPrefix}.nr.${generateNonce(options.random).slice(0, 8)}.`;
   // Request ids must be unique but not secret, so a random prefix and a counter are enough.
   const idPrefix = generateNonce(options.random);
   let sentCount = 0;
@@ -107,40 +111,41 @@ export function createRail(options: RailOptions): Rail {
     noRespondersSubscription = nc.subscribe(`${noRespondersPrefix}*`, {
       callback: (error, message) => {
         if (error !== null || statusOf(message) !== 503) return;
-        pending.get(message.subject.slice(noRespondersPrefix.length))?.onNoResponders();
+        pending.get(message.subject.slice(noRespondersPrefix.length))?.handlers.onNoResponders();
       },
     });
     denials.claim(({ operation, subject }) => {
       const denied = pending.get(subject.slice(subject.lastIndexOf(".") + 1));
       if (denied === undefined) return false;
-      const { label, onEnd, request, reply } = denied;
-      if (operation === "publish" && subject === request) onEnd(deniedCall(label, subject));
-      else if (operation === "subscription" && subject === reply) onEnd(deniedReply(label, subject));
+      const { label, handlers, subjects } = denied;
+      if (operation === "publish" && subject === subjects.request) handlers.onEnd(deniedCall(label, subject));
+      else if (operation === "subscription" && subject === subjects.reply) handlers.onEnd(deniedReply(label, subject));
       else return false;
       return true;
     });
     void nc.closed().then(() => {
-      for (const { onEnd, label } of pending.values()) onEnd(closedAfterSend(label));
+      for (const { handlers, label } of pending.values()) handlers.onEnd(closedAfterSend(label));
     });
   };
 
   /** Subscribes to the reply subject, then publishes. The caller must call `close` on the result. */
   const send = (
-    { address, ...request }: RailRequest,
+    request: RailRequest,
     replyExpected: boolean,
     deadlineMs: number | undefined,
     handlers: RequestHandlers,
     onReply?: (message: Msg) => void,
   ) => {
+    const { address } = request;
     const label = commandLabel(address.endpoint, address.command);
     if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(label);
     if (pending.size >= maxPending) throw tooManyPending(label, maxPending);
     const nonce = generateNonce(options.random);
     const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
     const subjects = subjectsOf(address, nonce);
-    const payload = encodeRequest(options, { address, ...request }, { id, replyExpected, deadlineMs }, label);
+    const payload = encodeRequest(options, request, { id, replyExpected, deadlineMs }, label);
     listen();
-    pending.set(nonce, { ...handlers, ...subjects, label });
+    pending.set(nonce, { handlers, subjects, label });
     let reply: Subscription | undefined;
     const close = (): void => {
       if (pending.delete(nonce) && reply !== undefined) unsubscribes.add(reply);
@@ -171,10 +176,15 @@ export function createRail(options: RailOptions): Rail {
 
   /** Rejects a reply from an older epoch than the latest seen for its instance. */
   const requireCurrentEpoch = (endpoint: string, response: RailResponse): RailResponse => {
-    const key = `${endpoint} ${response.by.instanceId}`;
-    const newest = epochs.get(key) ?? -1;
-    if (response.by.epoch > newest) epochs.set(key, response.by.epoch);
-    if (response.by.epoch >= newest) return response;
+    const { instanceId, epoch } = response.by;
+    if (lastAccepted?.instanceId === instanceId && lastAccepted.epoch === epoch && lastAccepted.endpoint === endpoint)
+      return response;
+    const key = `${endpoint} ${instanceId}`;
+    if (epoch >= (epochs.get(key) ?? -1)) {
+      epochs.set(key, epoch);
+      lastAccepted = { endpoint, instanceId, epoch };
+      return response;
+    }
     throw new CotalError(ErrorCode.Expired, "the reply came from a service process that has been replaced", {
       outcome: outcomeOf({ seen: "reply", reply: response.reply }),
       next: "if the command did not run, retry to reach the new process",

@@ -49,7 +49,12 @@ export function encodeRequest(
   const envelope = {
     v: ENVELOPE_VERSION,
     id: head.id,
-    op: { endpoint: address.endpoint, command: address.command, ...digests },
+    op: {
+      endpoint: address.endpoint,
+      command: address.command,
+      inputDigest: digests?.inputDigest,
+      outputDigest: digests?.outputDigest,
+    },
     class: DeliveryClass.Ephemeral,
     replyExpected: head.replyExpected,
     target,
@@ -58,7 +63,7 @@ export function encodeRequest(
     args,
     from: { id: dotForm(caller.principal), name },
     deadlineMs: head.deadlineMs,
-    ...(traceparent === undefined ? {} : { correlation: { traceparent } }),
+    correlation: traceparent === undefined ? undefined : { traceparent },
   };
   let bytes: Uint8Array;
   try {

@@ -196,7 +196,8 @@ function buildSession(deps: SessionDeps): {
 
   const publish = async (outgoing: Outgoing): Promise<Sent> => {
     try {
-      const stored = publisher.publish({ ...outgoing, msgId: outgoing.id });
+      const { subject, stream, payload, id: msgId } = outgoing;
+      const stored = publisher.publish({ subject, stream, payload, msgId });
       const audience = audiences.forSend(outgoing.destination);
       const receipt = await stored;
       events.count("published");

@@ -103,6 +103,7 @@ export function isFamily(pattern: string): boolean {
 
 /** Whether the pattern matches a concrete channel, by NATS wildcard rules. */
 export function matches(pattern: string, channel: string): boolean {
+  if (pattern === channel) return true;
   const want = pattern.split(".");
   const have = channel.split(".");
   for (const [index, segment] of want.entries()) {

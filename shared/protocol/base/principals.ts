@@ -86,17 +86,17 @@ export function encodeToken(bytes: Uint8Array, length: number): string {
   const alphabet = "abcdefghijklmnopqrstuvwxyz234567";
   let bits = 0;
   let buffer = 0;
-  let out = "";
+  const out: number[] = [];
   for (const byte of bytes) {
     buffer = ((buffer << 8) | byte) & 0xfff;
     bits += 8;
     while (bits >= 5 && out.length < length) {
       bits -= 5;
-      out += alphabet[(buffer >> bits) & 31];
+      out.push(alphabet.charCodeAt((buffer >> bits) & 31));
     }
   }
   if (out.length < length) throw badRequest(`need ${length} characters, got ${out.length}`);
-  return out;
+  return String.fromCharCode(...out);
 }
 
 /** A source of random bytes, injected so that tests can be deterministic. */

@@ -123,7 +123,7 @@ function readEnvelope(subject: DeliverySubject, value: unknown): ReadResult {
   if (from["id"] !== subject.sender) {
     return reject(RejectReason.SenderMismatch, "from.id is not the subject's sender");
   }
-  const problem = envelopeProblem(value, from);
+  const problem = envelopeProblem(value, from) ?? partsProblem(value["parts"]);
   if (problem !== undefined) return reject(RejectReason.MalformedEnvelope, problem);
   const parts = value["parts"] as { kind: string }[];
   const mentions = value["mentions"] as unknown[] | undefined;
@@ -146,8 +146,8 @@ function readEnvelope(subject: DeliverySubject, value: unknown): ReadResult {
 const ROUTING = ["channel", "to", "toService"] as const;
 
 /**
- * Returns the first violation of the published schema. Invalid mentions and unsupported parts are tolerated here,
- * because receivers filter them out.
+ * Returns the first violation of the published schema outside `parts`. Invalid mentions are tolerated here, because
+ * receivers filter them out.
  */
 function envelopeProblem(message: Record<string, unknown>, from: Record<string, unknown>): string | undefined {
   if (typeof message["id"] !== "string") return "id is not a string";
@@ -162,10 +162,12 @@ function envelopeProblem(message: Record<string, unknown>, from: Record<string, 
   if (!isOptionalText(message["replyTo"])) return "replyTo is not a string";
   if (!isOptionalText(message["contextId"])) return "contextId is not a string";
   if (message["mentions"] !== undefined && !Array.isArray(message["mentions"])) return "mentions is not a list";
-  if (!Array.isArray(message["parts"])) return "parts is not a list";
-  if (!message["parts"].every((part) => isObject(part) && typeof part["kind"] === "string"))
-    return "a part has no kind";
   return undefined;
+}
+
+function partsProblem(parts: unknown): string | undefined {
+  if (!Array.isArray(parts)) return "parts is not a list";
+  return parts.every((part) => isObject(part) && typeof part["kind"] === "string") ? undefined : "a part has no kind";
 }
 
 function isText(value: unknown): value is string {
@@ -187,7 +189,7 @@ export function checkMessage(message: CotalMessage): void {
     throw badRequest(`a message must have exactly one of channel, to and toService, but this has ${routes.length}`);
   }
   if (!isObject(message.from) || !isText(message.from["id"])) throw badRequest("from.id is not a string");
-  const problem = envelopeProblem({ ...message, parts: [] }, message.from);
+  const problem = envelopeProblem(message, message.from);
   if (problem !== undefined) throw badRequest(problem);
   if (message.id === "") throw badRequest("a message id must not be empty");
   if (message.mentions?.every(isText) === false) throw badRequest("a mention is not a string");

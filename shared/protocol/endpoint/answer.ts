@@ -14,7 +14,7 @@ import { DetailKind } from "./error-codes.ts";
 import { outcomeOf } from "./outcome.ts";
 import type { CallTail } from "./rails.ts";
 import { readReply } from "./read-envelope.ts";
-import { type EndpointReplySubject, type Incarnation, parseReplySubject } from "./reply-subject.ts";
+import { type EndpointReplySubject, type Incarnation, isSameCaller, parseReplySubject } from "./reply-subject.ts";
 
 export type AwaitedCall = CallTail & {
   readonly space: string;
@@ -29,7 +29,7 @@ export type Answer =
 
 export function readAnswer(call: AwaitedCall, subject: string, bytes: Uint8Array): Answer {
   const responder = parseReplySubject(subject);
-  if (responder === undefined || !MATCHED_FIELDS.every((field) => responder[field] === call[field])) {
+  if (responder === undefined || !isReplyTo(call, responder)) {
     return reject(ErrorCode.Internal, "the reply's subject does not match this call", Outcome.Unknown);
   }
   const read = readReply(bytes);
@@ -42,7 +42,14 @@ export function readAnswer(call: AwaitedCall, subject: string, bytes: Uint8Array
   return (call.bind && checkBinding(call.bind, responder, reply)) ?? { ok: true, by: incarnationOf(responder), reply };
 }
 
-const MATCHED_FIELDS = ["space", "endpoint", "owner", "actor", "uid", "generation", "nonce"] as const;
+function isReplyTo(call: AwaitedCall, reply: EndpointReplySubject): boolean {
+  return (
+    reply.nonce === call.nonce &&
+    reply.space === call.space &&
+    reply.endpoint === call.endpoint &&
+    isSameCaller(reply, call)
+  );
+}
 
 /** Returns a rejection if the reply breaks invariant 2, or `undefined` if it is acceptable. */
 function checkBinding(bind: Bind, responder: EndpointReplySubject, reply: EndpointReply): Answer | undefined {

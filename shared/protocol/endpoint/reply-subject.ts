@@ -7,7 +7,7 @@
  *    the responder publish elsewhere.
  * 2. The responder's identity comes from the subject, never from the payload.
  */
-import { form, joinSubject, type Values } from "./forms.ts";
+import { form, joinSubject, type Values, writeToken } from "./forms.ts";
 import { cachedSubjectParser } from "./subject-cache.ts";
 import { type CallTail, type CallerTail, Rail, railOf, railPrefix, readTail, splitRail, tailTokens } from "./rails.ts";
 
@@ -29,7 +29,19 @@ export function replySubjectBuilder(
   const responder = RESPONDER.write({ endpoint, instanceId, epoch });
   const prefix = (rail: Rail): string => [...railPrefix(space, rail), REPLY, ...responder].join(".");
   const prefixes = { [Rail.Legacy]: prefix(Rail.Legacy), [Rail.Versioned]: prefix(Rail.Versioned) };
-  return (request) => joinSubject([prefixes[railOf(request)], ...tailTokens(request)]);
+  // Requests tend to come in runs from one caller, whose tokens need validating only once.
+  let last: { readonly caller: CallerTail; readonly prefix: string } | undefined;
+  return (request) => {
+    if (last === undefined || !isSameCaller(last.caller, request)) {
+      const tokens = [prefixes[railOf(request)], ...tailTokens(request).slice(0, -1)];
+      last = { caller: request, prefix: tokens.join(".") };
+    }
+    return joinSubject([last.prefix, writeToken("nonce", request.nonce)]);
+  };
+}
+
+export function isSameCaller(a: CallerTail, b: CallerTail): boolean {
+  return a.uid === b.uid && a.actor === b.actor && a.owner === b.owner && a.generation === b.generation;
 }
 
 export function deriveReply(

@@ -22,12 +22,12 @@ export function cachedSubjectParser<T extends object>(
     if (end < 0 || !REQUEST_NONCE.test(nonce)) return undefined;
     const prefix = subject.slice(0, end);
     const cached = cache.get(prefix);
-    if (cached !== undefined) return { ...cached, nonce };
+    if (cached !== undefined) return { nonce, ...cached };
     const parsed = parsePrefix(prefix);
     if (parsed === undefined) return undefined;
     if (cache.size >= MAX_CACHED) cache.clear();
     // Copy the key: in V8 a sliced string retains the original, including the nonce.
     cache.set(Buffer.from(prefix).toString(), parsed);
-    return { ...parsed, nonce };
+    return { nonce, ...parsed };
   };
 }

@@ -1,0 +1,27 @@
+/**
+ * Makes a nats.js connection take its outgoing bytes from Node's buffer pool. By itself it allocates an `ArrayBuffer`
+ * for every protocol line and every flush, and a call writes three lines.
+ *
+ * This replaces two methods that nats.js does not document, on one connection only. If they are missing, the
+ * connection is left as it is. `test/broker/facts/pooled-writes.test.ts` fails if an upgrade changes them.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+
+type Protocol = {
+  sendCommand?: (line: string | Uint8Array, ...payloads: Uint8Array[]) => void;
+  readonly outbound?: { buffers: Uint8Array[]; pack?: () => void };
+};
+
+/** Returns whether the connection now uses the pool. Further calls change nothing. */
+export function enablePooledWrites(nc: NatsConnection & { readonly protocol?: Protocol }): boolean {
+  const { protocol } = nc;
+  if (protocol?.sendCommand === undefined || protocol.outbound?.pack === undefined) return false;
+  if (Object.hasOwn(protocol, "sendCommand")) return true;
+  const { sendCommand, outbound } = protocol;
+  protocol.sendCommand = (line, ...payloads) =>
+    sendCommand.call(protocol, typeof line === "string" ? Buffer.from(line) : line, ...payloads);
+  outbound.pack = () => {
+    if (outbound.buffers.length > 1) outbound.buffers = [Buffer.concat(outbound.buffers)];
+  };
+  return true;
+}
