@@ -330,6 +330,22 @@ tests:
               summary: "Role requests in main are being fetched but not taken"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalClientOverLimit
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_limit_violations_total{space="main", reason="wildcard-reply", instance="a"}', values: "0x8 1x60" }
+      - { series: 'cotal_auth_limit_violations_total{space="main", reason="request-flood", instance="b"}', values: "0x68" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: CotalClientOverLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, reason: wildcard-reply }
+            exp_annotations:
+              summary: "A client in main broke a flood limit: wildcard-reply"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 15m
+        alertname: CotalClientOverLimit
+
   - name: CotalConnectionsUnseen
     interval: 15s
     input_series:

@@ -126,6 +126,12 @@ groups:
         annotations:
           summary: "Role requests in {{ $labels.space }} are being fetched but not taken"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalClientOverLimit
+        expr: sum by (space, reason) (increase({__name__=~"cotal_[a-z]+_limit_violations_total"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A client in {{ $labels.space }} broke a flood limit: {{ $labels.reason }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalConnectionsUnseen
         expr: sum by (space) (increase(cotal_delivery_connection_looks_total{result="partial"}[10m])) > 3
         labels: { severity: warning }

@@ -85,6 +85,8 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   registrar: holder("provisioner", "provisionerprovisionerprov"),
   "auth-callout": holder("auth", "authauthauthauthauthauthau"),
   "auth-ledger": holder("auth_ledger", "authledgerauthledgerauthle"),
+  "ledger-reader": holder("auth_ledger", "authledgerauthledgerauthle"),
+  "traffic-monitor": holder("delivery", "deliverydeliverydeliveryde"),
   "ledger-scanner": { ...holder("auth_ledger", "authledgerauthledgerauthle"), scans: "ledger" },
   "auth-edge": holder("auth", "authauthauthauthauthauthau"),
   "auth-server": {

@@ -7,6 +7,20 @@ const DEFAULT_LIMITS = { concurrency: 128, perCaller: 64 };
 
 export const deliveryConfig = defineServiceConfig("delivery", DEFAULT_LIMITS, {
   mode: BROKER_MODE,
+  maxConnections: setting({
+    env: "COTAL_DELIVERY_MAX_CONNECTIONS",
+    schema: wholeNumber(1, 1_000_000),
+    default: 512,
+    doc: "Maximum connections of one actor. The newest beyond this are closed.",
+    example: "32",
+  }),
+  maxMessageRate: setting({
+    env: "COTAL_DELIVERY_MAX_MESSAGE_RATE",
+    schema: wholeNumber(100, 100_000_000),
+    default: 200_000,
+    doc: "Messages a second, including pulls and acknowledgements, above which an actor is disconnected. Averaged over at least five seconds.",
+    example: "20000",
+  }),
   membershipSeconds: setting({
     env: "COTAL_DELIVERY_MEMBERSHIP_SECONDS",
     schema: wholeNumber(1, 3600),

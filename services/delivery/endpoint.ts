@@ -8,6 +8,7 @@ import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import type { HandlerTable } from "../../shared/serve/serve.ts";
 import { serveAndRegister } from "../../shared/service/endpoint.ts";
 import type { ServiceInstance } from "../../shared/service/join.ts";
+import type { Disconnect } from "../../shared/service/request-limits.ts";
 import type { SpaceScope } from "../../shared/service/scope.ts";
 
 const READS: ReadonlySet<string> = new Set(Object.values(ReadCommand));
@@ -37,6 +38,7 @@ export async function serveDelivery(
   scope: SpaceScope,
   instance: ServiceInstance,
   readFront: Connection,
+  disconnect: Disconnect | undefined,
   handlers: HandlerTable,
 ): Promise<void> {
   const served = await serveAndRegister(scope, instance, {
@@ -44,6 +46,7 @@ export async function serveDelivery(
     handlers,
     connectionFor: (command) => (READS.has(command) ? readFront : instance.front).nc,
     lane: deliveryLane,
+    disconnect,
     maxRequestBytes: (command) => (DAEMON_ONLY.has(command) ? Infinity : MAX_MEMBER_REQUEST_BYTES),
   });
   scope.onStop(served.stop);

@@ -9,5 +9,5 @@ void runService("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds } = context.values;
   const telemetry = deliveryTelemetry(context);
   if (mode === "open") return openUnauthenticatedSpace;
-  return (scope) => openSpace(scope, telemetry(scope.space), membershipSeconds * 1000);
+  return (scope) => openSpace(scope, telemetry(scope.space), membershipSeconds * 1000, context.values);
 });

@@ -23,6 +23,8 @@ import { readDeliveryKeys } from "./keys.ts";
 import { createLivenessTracker, holderOf } from "./liveness/held-groups.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { storedAcl } from "./mediator/read-list.ts";
+import { startMonitor } from "./monitor/monitor.ts";
+import type { PrincipalLimits } from "./monitor/types.ts";
 import { createCredentialReload } from "./reload.ts";
 import type { SpaceTelemetry } from "./telemetry/telemetry.ts";
 
@@ -30,6 +32,7 @@ export async function openSpace(
   scope: SpaceScope,
   telemetry: SpaceTelemetry,
   feedIntervalMs: number,
+  limits: PrincipalLimits,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
   const keys = readDeliveryKeys(scope.keysPattern, space);
@@ -115,7 +118,8 @@ export async function openSpace(
     "connection-evictor": () => [keys.evictor, system],
     "membership-observer": feed.observer,
   });
-  await serveDelivery(scope, instance, readFront, {
+  const disconnect = startMonitor(scope, identity, system, limits);
+  await serveDelivery(scope, instance, readFront, disconnect, {
     ...deliveryHandlers({ checker, anycast, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...readHandlers(createMediator(space, readStore.nc, storedAcl(readStore.nc, space)), scope),
   });

@@ -18,7 +18,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope): Promise<Opene
   const instance = await joinOpenSpace(scope);
   const { nc } = instance.front;
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
-  await serveDelivery(scope, instance, instance.front, {
+  await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     ...readHandlers(createMediator(space, nc, openAcl), scope),
   });

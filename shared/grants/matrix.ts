@@ -57,6 +57,7 @@ import {
   storeUpgraderRows,
   systemAdministratorRows,
 } from "./daemon-profiles.ts";
+import { trafficMonitorRows } from "./monitor-profile.ts";
 
 import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows } from "./state-profile.ts";
@@ -320,6 +321,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: deliveryReaderRows,
+  }),
+  "traffic-monitor": built<HolderScope>({
+    summary: "the delivery service's connections that find wildcard reply subjects and pulls without an expiry",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: trafficMonitorRows,
   }),
   supervisor: built<ServeScope>({
     summary: "serves the manager's commands and requests identities for its agents",

@@ -101,6 +101,16 @@ async function checkHandle(
 /** Rejects an oversized request. The reply has no request id, because the body is not parsed. */
 export function rejectOversizedRequest(maxBytes: number): Required<RequestResult> {
   const cause = badRequest(`the request exceeds this command's limit of ${maxBytes} bytes`, "send a smaller request");
+  return rejectUnparsed(cause);
+}
+
+export function rejectOverBudget(perSecond: number): Required<RequestResult> {
+  const message = `this caller is over its limit of ${perSecond} requests a second, in which large ones count as several`;
+  const next = "send fewer requests, or ask the operator to raise the service's REQUEST_RATE setting";
+  return rejectUnparsed(new CotalError(ErrorCode.ResourceExhausted, message, { next }));
+}
+
+function rejectUnparsed(cause: CotalError): Required<RequestResult> {
   const error = errorAtStage(cause, DispatchStage.BeforeDispatch);
   return { requestId: "", result: error.code, reply: errorReply("", error) };
 }

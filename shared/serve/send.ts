@@ -7,10 +7,16 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
 import { type EndpointReply, errorReply } from "../protocol/endpoint/envelope.ts";
 
-/** Returns an error code if the original reply could not be sent. */
-export function send(nc: NatsConnection, subject: string, reply: EndpointReply): ErrorCode | undefined {
+/** Returns an error code if the original reply could not be sent. `onEncoded` receives its size in bytes. */
+export function send(
+  nc: NatsConnection,
+  subject: string,
+  reply: EndpointReply,
+  onEncoded?: (bytes: number) => void,
+): ErrorCode | undefined {
   const bytes = encode(reply, nc.info?.max_payload ?? Number.POSITIVE_INFINITY);
   const failure = bytes instanceof CotalError ? bytes : undefined;
+  if (!(bytes instanceof CotalError)) onEncoded?.(bytes.length);
   try {
     nc.publish(subject, bytes instanceof CotalError ? JSON.stringify(errorReply(reply.id, bytes)) : bytes);
     return failure?.code;

@@ -26,8 +26,15 @@ import {
   parseRequestSubject,
 } from "../protocol/endpoint/grammar.ts";
 import { isCoreEndpoint } from "../protocol/endpoint/names.ts";
-import { type Responder, handleEndpointRequest, rejectOversizedRequest } from "./answer.ts";
+import {
+  type RequestResult,
+  type Responder,
+  handleEndpointRequest,
+  rejectOverBudget,
+  rejectOversizedRequest,
+} from "./answer.ts";
 import type { Guard, HandlerTable } from "./handlers.ts";
+import type { RequestBudget, RequestCost, RequestKind } from "./request-budget.ts";
 import { send } from "./send.ts";
 import { servedCommands } from "./command-table.ts";
 import { type ConcurrencySlots, createConcurrencySlots } from "./concurrency-slots.ts";
@@ -42,6 +49,15 @@ export type ServedEvent = {
   /** `ok`, an error code, or `dropped` for a message that is not a request. */
   readonly result: string;
   readonly milliseconds: number;
+};
+
+/** Limits the request rate of each caller. */
+export type CallerLimits = {
+  readonly budget: RequestBudget;
+  readonly perSecond: number;
+  /** Whose budget a request counts against, or `undefined` if it is exempt. */
+  readonly callerOf: (subject: EndpointRequestSubject, payload: Uint8Array) => string | undefined;
+  readonly kindOf: (command: string) => RequestKind;
 };
 
 export type ServeOptions = {
@@ -72,6 +88,7 @@ export type ServeOptions = {
   readonly concurrency: number;
   /** Maximum concurrent requests per caller and lane. */
   readonly perCaller: number;
+  readonly callerLimits?: CallerLimits | undefined;
   readonly onServed: (event: ServedEvent) => void;
   readonly now: () => number;
 };
@@ -100,7 +117,8 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
   };
   const subjects = endpointSubjects(space);
   const replyTo = subjects.replies(endpoint, responder.self);
-  const { lane = () => "", maxRequestBytes = () => Infinity } = options;
+  const { lane = () => "", maxRequestBytes = () => Infinity, callerLimits } = options;
+  const overBudget = rejectOverBudget(callerLimits?.perSecond ?? Infinity);
   const lanes = new Map<string, ConcurrencySlots>();
   const slotsFor = (command: string): ConcurrencySlots => {
     const name = command === DESCRIBE ? DESCRIBE : lane(command);
@@ -109,9 +127,9 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     return slots;
   };
   /** Requests that `stop` waits for, including those being rejected. */
-  const running = new Set<Promise<void>>();
+  const running = new Set<Promise<unknown>>();
 
-  const answer = async (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<void> => {
+  const answer = async (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
     const started = now();
     const from = dotForm(subject);
     const slots = slotsFor(subject.command);
@@ -119,8 +137,20 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const acquireSlot = (): boolean => (acquired = slots.acquire(subject));
     const { requestId, result, reply } = await handleEndpointRequest(responder, subject, bytes, acquireSlot);
     if (acquired) slots.release(subject);
-    const sendError = reply && send(nc, replyTo(subject), reply);
+    let replyBytes = 0;
+    const sendError = reply && send(nc, replyTo(subject), reply, (size) => (replyBytes = size));
     onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
+    return { replyBytes, ok: result === "ok" };
+  };
+  const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
+    const work = answer(subject, bytes);
+    running.add(work);
+    void work.then(() => running.delete(work));
+    return work;
+  };
+  const reject = (subject: EndpointRequestSubject, { requestId, result, reply }: Required<RequestResult>): void => {
+    send(nc, replyTo(subject), reply);
+    onServed({ command: subject.command, from: dotForm(subject), requestId, result, milliseconds: 0 });
   };
   const drop = (): void => onServed({ command: "", from: "", requestId: "", result: "dropped", milliseconds: 0 });
   const onMessage = (error: Error | null, message: Msg): void => {
@@ -128,15 +158,22 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const subject = parseRequestSubject(message.subject);
     if (subject === undefined) return drop();
     const maxBytes = maxRequestBytes(subject.command);
-    if (sizeOf(message) > maxBytes) {
-      const { requestId, result, reply } = rejectOversizedRequest(maxBytes);
-      send(nc, replyTo(subject), reply);
-      onServed({ command: subject.command, from: dotForm(subject), requestId, result, milliseconds: 0 });
-      return;
+    const { data } = message;
+    const bytes = sizeOf(message);
+    const caller = callerLimits?.callerOf(subject, data);
+    if (bytes > maxBytes) {
+      const refuse = (): void => reject(subject, rejectOversizedRequest(maxBytes));
+      return caller === undefined ? refuse() : callerLimits?.budget.refuse(caller, refuse);
     }
     if (isStoredCopy(message)) return drop();
-    const work = answer(subject, message.data).then(() => void running.delete(work));
-    running.add(work);
+    if (caller === undefined) return void start(subject, data);
+    callerLimits?.budget.submit(caller, {
+      command: subject.command,
+      bytes,
+      kind: callerLimits.kindOf(subject.command),
+      run: () => start(subject, data),
+      refuse: () => reject(subject, overBudget),
+    });
   };
   const { connectionFor = () => nc } = options;
   // Journal commands arrive through `actions/executor.ts`. A user's endpoint still listens, to answer `class-mismatch`.
@@ -156,6 +193,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     stop: async () => {
       // Draining throws if the connection is closed, and then there is nothing to wait for.
       await Promise.allSettled(subscriptions.map(async (subscription) => subscription.drain()));
+      callerLimits?.budget.flush();
       await Promise.all(running);
     },
   };

@@ -1,9 +1,13 @@
 /** The settings that all services share. */
 import { type SettingValues, type Settings, defineConfig, setting } from "../daemon/config.ts";
-import { COMMON_SETTINGS, SPACE_SETTINGS, line, wholeNumber } from "../daemon/settings.ts";
+import { COMMON_SETTINGS, SPACE_SETTINGS, line, oneOf, wholeNumber } from "../daemon/settings.ts";
 import { DAEMONS, type DaemonName, daemonVariable } from "../trust/daemons.ts";
 
 export type RequestLimits = { readonly concurrency: number; readonly perCaller: number };
+
+const FLOOD_RESPONSES = ["disconnect", "report", "off"] as const;
+export type FloodLimits = { readonly requestRate: number; readonly floodResponse: (typeof FLOOD_RESPONSES)[number] };
+export const DEFAULT_FLOOD_LIMITS: FloodLimits = { requestRate: 1000, floodResponse: "disconnect" };
 
 /** `mode` is present if the service includes the `BROKER_MODE` setting. */
 export type ServiceValues = SettingValues<ReturnType<typeof serviceSettings>> & { readonly mode?: "accounts" | "open" };
@@ -34,5 +38,19 @@ function serviceSettings(name: DaemonName, { concurrency, perCaller }: RequestLi
     }),
     concurrency: limit("CONCURRENCY", concurrency, "space"),
     perCaller: limit("PER_CALLER", perCaller, "caller"),
+    requestRate: setting({
+      env: daemonVariable(name, "REQUEST_RATE"),
+      schema: wholeNumber(10, 1_000_000),
+      default: DEFAULT_FLOOD_LIMITS.requestRate,
+      doc: "Requests a second to which a caller is slowed while others use the service. A large or expensive request counts as several.",
+      example: "5000",
+    }),
+    floodResponse: setting({
+      env: "COTAL_FLOOD_RESPONSE",
+      schema: oneOf(FLOOD_RESPONSES),
+      default: DEFAULT_FLOOD_LIMITS.floodResponse,
+      doc: "What happens to a client that breaks a flood limit. `report` logs and counts it without disconnecting it. `off` disables detection and the request rate limit.",
+      example: "report",
+    }),
   };
 }

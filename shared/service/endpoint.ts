@@ -14,32 +14,34 @@ import type { Call } from "../client/rpc/caller.ts";
 import { ProvisionerCommand } from "../grants/commands.ts";
 import { type BuiltinEndpoint, builtinContract } from "../protocol/api/builtin-contracts.ts";
 import { RegisterAnswer } from "../protocol/api/provisioner-shapes.ts";
-import { DESCRIBE } from "../protocol/endpoint/grammar.ts";
 import { EndpointName } from "../protocol/endpoint/names.ts";
 import { createExecutor } from "../serve/actions/executor.ts";
 import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../serve/serve.ts";
 import { daemonCalls } from "./calls.ts";
+import { disconnectViaDelivery } from "./evictions.ts";
 import type { ServiceInstance } from "./join.ts";
+import { type Disconnect, createCallerLimits, maxRequestBytes } from "./request-limits.ts";
 import type { SpaceScope } from "./scope.ts";
 
 const REGISTER_DEADLINE_MS = 5_000;
 const STOP_DEADLINE_MS = 1_000;
 const BACKOFF = { baseMs: 200, capMs: 10_000 };
-/** Every member may call these. They take no arguments, so a large request is rejected without being parsed. */
-const PUBLIC_COMMANDS: ReadonlySet<string> = new Set([DESCRIBE, ProvisionerCommand.Space]);
-const MAX_PUBLIC_REQUEST_BYTES = 16 * 1024;
 
-export type ServiceEndpoint = { readonly endpoint: BuiltinEndpoint; readonly maxGoals?: number } & Pick<
-  ServeOptions,
-  "handlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard"
->;
+export type ServiceEndpoint = {
+  readonly endpoint: BuiltinEndpoint;
+  readonly maxGoals?: number;
+  /** Disconnects a caller that floods the endpoint. */
+  readonly disconnect?: Disconnect | undefined;
+} & Pick<ServeOptions, "handlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard">;
 
 /** Serves with the service's request limits and metrics. The caller registers the instance. */
 export function serveBuiltin(
-  { space, concurrency, perCaller, onServed }: SpaceScope,
-  { front, incarnation }: ServiceInstance,
+  scope: SpaceScope,
+  instance: ServiceInstance,
   options: ServiceEndpoint & Pick<ServeOptions, "registrationRevision">,
 ): Promise<ServedEndpoint> {
+  const { space, concurrency, perCaller, onServed } = scope;
+  const { front, incarnation, me } = instance;
   return serveEndpoint({
     ...options,
     ...incarnation,
@@ -47,13 +49,20 @@ export function serveBuiltin(
     space,
     contract: builtinContract(options.endpoint),
     publicDescriptor: true,
-    maxRequestBytes: (command) =>
-      PUBLIC_COMMANDS.has(command) ? MAX_PUBLIC_REQUEST_BYTES : (options.maxRequestBytes?.(command) ?? Infinity),
+    maxRequestBytes: (command) => maxRequestBytes(options.endpoint, command, options.maxRequestBytes?.(command)),
+    callerLimits: createCallerLimits(scope, me.principal, options.disconnect ?? viaDelivery(scope, instance)),
     concurrency,
     perCaller,
     onServed,
     now: () => performance.now(),
   });
+}
+
+/** Only the daemons that write the ledger may ask the delivery service to close connections. */
+function viaDelivery({ daemon, space }: SpaceScope, { front, me }: ServiceInstance): Disconnect | undefined {
+  if (daemon !== "auth" && daemon !== "provisioner") return undefined;
+  let call: Call | undefined;
+  return disconnectViaDelivery(() => (call ??= daemonCalls(front, space, me)));
 }
 
 export async function serveAndRegister(

@@ -9,6 +9,7 @@ import type { DaemonName } from "../trust/daemons.ts";
 import type { ServiceValues } from "./config.ts";
 import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
 import { superviseSpaces } from "./spaces.ts";
+import { violationTelemetry } from "./violations.ts";
 
 /** `summary` is logged once the space is being served. */
 export type OpenedSpace = { readonly summary: Fields };
@@ -23,9 +24,11 @@ export async function runService<Values extends ServiceValues>(
   setUp: (context: Context<Values>) => (scope: SpaceScope) => Promise<OpenedSpace>,
 ): Promise<void> {
   const start = (context: Context<Values>) => {
-    const { spaces, mode, servers, keys, concurrency, perCaller } = context.values;
-    const common = { daemon: name, servers, keysPattern: keys, concurrency, perCaller, users: ownUsers() };
+    const { spaces, mode, servers, keys, concurrency, perCaller, requestRate, floodResponse } = context.values;
+    const limits = { concurrency, perCaller, requestRate, floodResponse };
+    const common = { daemon: name, servers, keysPattern: keys, ...limits, users: ownUsers() };
     const count = countServed(context.metrics);
+    const violations = violationTelemetry(context.metrics);
     const open = setUp(context);
     const { stopIntake } = superviseSpaces({
       context,
@@ -37,7 +40,8 @@ export async function runService<Values extends ServiceValues>(
           count(hooks.space, event);
           log.debug("Served a request", event);
         };
-        const opened = await openScope({ ...common, ...hooks, log, onServed }, open);
+        const onViolation = violations(hooks.space, log);
+        const opened = await openScope({ ...common, ...hooks, log, onServed, onViolation }, open);
         log.info("Serving the space", opened.summary);
         return opened;
       },

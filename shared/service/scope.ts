@@ -12,11 +12,13 @@ import type { OwnUsers } from "../broker/connection/self-minted-credential.ts";
 import type { Log } from "../daemon/log.ts";
 import type { ServedEvent } from "../serve/serve.ts";
 import type { DaemonName } from "../trust/daemons.ts";
-import type { RequestLimits } from "./config.ts";
+import type { FloodLimits, RequestLimits } from "./config.ts";
 import type { ServedSpace, SpaceHooks } from "./spaces.ts";
+import type { Violation } from "./violations.ts";
 
 export type ScopeOptions = SpaceHooks &
-  RequestLimits & {
+  RequestLimits &
+  FloodLimits & {
     readonly daemon: DaemonName;
     readonly servers: readonly string[];
     readonly keysPattern: string;
@@ -25,6 +27,7 @@ export type ScopeOptions = SpaceHooks &
     /** Adds the `space` field to each line. */
     readonly log: Log;
     readonly onServed: (event: ServedEvent) => void;
+    readonly onViolation: (violation: Violation) => void;
     /** Lifetime of the service's own credentials. Default: one day. */
     readonly lifeSeconds?: number;
   };

@@ -19,6 +19,7 @@ import { type Account, type Export, type Import, encodeAccount, encodeActivation
 import { SYSTEM_EXPORT, storeExports } from "../grants/exports.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import { ACCOUNT_NKEY, CURVE_NKEY, USER_NKEY } from "../protocol/base/grammar.ts";
+import { rolePullSubjects } from "../protocol/chat/senders.ts";
 import { type SigningKey, isPublicKey } from "./keys.ts";
 
 export type SpaceKeys = {
@@ -110,6 +111,8 @@ export async function spaceAccounts(
       local_subject: service.subject,
       type: "service" as const,
       account: keys.store.publicKey,
+      // A role's holders share these subjects, so only the broker can tell the traffic monitor who used them.
+      share: rolePullSubjects(space).includes(service.subject),
       token: await encodeActivation(
         service.name,
         keys.front.publicKey,

@@ -10,6 +10,7 @@ import { callout } from "./callout.ts";
 import { cli } from "./cli.ts";
 import { ends } from "./ends.ts";
 import { fanout } from "./fanout.ts";
+import { flood } from "./flood.ts";
 import { idle } from "./idle.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
@@ -29,6 +30,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   actions,
   pool,
   fanout,
+  flood,
   ends,
   load,
   "load-idle": loadIdle,

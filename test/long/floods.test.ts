@@ -16,7 +16,9 @@ let space: TestSpace;
 let sessions: Sessions;
 let mallory: Minted;
 beforeAll(async () => {
-  space = await startSpace();
+  // The flooder stays connected, which is the worst case for the others.
+  const env = { COTAL_FLOOD_RESPONSE: "report" };
+  space = await startSpace({ env, deliveryEnv: env });
   sessions = sessionsOf(space);
   mallory = await space.mint({ actor: "mallory", subscribe: ["general"], publish: ["general"] });
 }, 60_000);

@@ -113,6 +113,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
       return daemon("ledger", lab);
     case "auth-callout":
     case "auth-edge":
+    case "traffic-monitor":
     case "auth-ledger":
     case "ledger-reader":
     case "history-purger":

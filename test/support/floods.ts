@@ -14,6 +14,8 @@ const CHUNK = 500;
 export type Flooder = {
   readonly posts: (count: number, channel: string, mention: string) => Promise<void>;
   readonly historyRequests: (count: number, channel: string) => Promise<void>;
+  /** Small requests without arguments or digests. */
+  readonly requests: (count: number, command: string) => Promise<void>;
   /** Requests that are each malformed in a different way. */
   readonly bogusRequests: (count: number) => Promise<void>;
   readonly presence: (count: number) => Promise<void>;
@@ -66,6 +68,7 @@ export function flooder(nc: NatsConnection, { view }: Credential): Flooder {
     },
     historyRequests: (count, channel) =>
       flood(count, () => request("history", envelope("history", { channel, last: 500 }))),
+    requests: (count, command) => flood(count, () => request(command, envelope(command, {}))),
     bogusRequests: (count) => {
       const good = envelope("space", {});
       const bogus = [

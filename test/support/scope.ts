@@ -1,6 +1,7 @@
 /** Options for opening a service's space inside the test process. */
 import { ownUsers } from "../../shared/broker/connection/self-minted-credential.ts";
 import { createLog } from "../../shared/daemon/log.ts";
+import { DEFAULT_FLOOD_LIMITS } from "../../shared/service/config.ts";
 import type { ScopeOptions } from "../../shared/service/scope.ts";
 import type { DaemonName } from "../../shared/trust/daemons.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
@@ -21,6 +22,8 @@ export function scopeOptions(
     log: createLog({ service: daemon, level: "silent" }),
     onStatus: () => undefined,
     waiting: () => undefined,
+    ...DEFAULT_FLOOD_LIMITS,
+    onViolation: () => undefined,
     onServed: () => undefined,
   };
 }

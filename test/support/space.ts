@@ -35,6 +35,8 @@ export type SpaceOptions = {
   readonly spaces?: readonly string[];
   /** Set to false to run without a delivery service, and so without mediated reads. */
   readonly delivery?: boolean;
+  /** Extra settings of the delivery service. */
+  readonly deliveryEnv?: Readonly<Record<string, string>>;
   /** Extra provisioner settings. */
   readonly env?: Readonly<Record<string, string>>;
 };
@@ -206,7 +208,8 @@ export async function startSpace(options: SpaceOptions = {}): Promise<TestSpace>
 
   const started = startProvisioner();
   const order = { state, url: broker.url, ...(auth === "open" ? { open: spaces } : {}) };
-  const delivery = options.delivery === false ? undefined : spawnDelivery(order);
+  const delivery =
+    options.delivery === false ? undefined : spawnDelivery({ ...order, more: () => options.deliveryEnv ?? {} });
   await started;
   // With sign-in it serves only after the auth service does.
   if (auth !== "user") await delivery?.ready();

@@ -25,6 +25,8 @@ const ConnzResponse = z.looseObject({
         cid: z.number(),
         authorized_user: z.string().optional(),
         jwt: z.string().optional(),
+        start: z.string().optional(),
+        in_msgs: z.number().optional(),
         /** The subscription count. Subjects are listed only on request. */
         subscriptions: z.number().optional(),
         subscriptions_list: z.array(z.string()).optional(),

@@ -40,6 +40,9 @@ export const jsAck = {
   stream: (stream: string) => `$JS.ACK.${stream}.>`,
 } as const;
 
+/** The reply subjects that the broker gives to requests from another account. */
+export const IMPORT_REPLIES = "_R_.>";
+
 export function kvKey(bucket: string, key: string): string {
   return `${KV}.${bucket}.${key}`;
 }

@@ -34,6 +34,8 @@ export const Header = {
   Scheduler: "Nats-Scheduler",
   /** The server's curve key on an encrypted authorization request. */
   ServerXkey: "Nats-Server-Xkey",
+  /** Describes the sender of a message that crossed a service import. */
+  RequestInfo: "Nats-Request-Info",
   /** The DLV stream's per-subject limit at the time a copy was written (§8). */
   DeliveryLimit: "Cotal-Delivery-Limit",
   /** Channel copies: the original post's subject and CHAT sequence, and the reason for the copy. */

@@ -25,7 +25,8 @@ let bob: Person;
 let bobCredential: Minted;
 
 beforeAll(async () => {
-  space = await startSpace({ spaces: [S] });
+  // The broker alone must contain these attacks, so the attacker stays connected.
+  space = await startSpace({ spaces: [S], deliveryEnv: { COTAL_FLOOD_RESPONSE: "off" } });
   store = await space.store(S);
   const lists = { subscribe: ["general"], publish: ["general"], role: "reviewer" };
   const attacker = await space.mint({ actor: "mallory", owner: "others", ...lists });

@@ -18,7 +18,8 @@ let [inA, inB]: [NatsConnection | undefined, NatsConnection | undefined] = [unde
 const SCOPE = { subscribe: [">"], publish: [">"], role: "reviewer" };
 
 beforeAll(async () => {
-  space = await startSpace({ spaces: ["alpha", "beta"] });
+  // The broker alone must contain these attacks, so the attacker stays connected.
+  space = await startSpace({ spaces: ["alpha", "beta"], deliveryEnv: { COTAL_FLOOD_RESPONSE: "off" } });
   // The same names in both: only the space differs.
   alice = await space.mint({ actor: "same", space: "alpha", ...SCOPE });
   eve = await space.mint({ actor: "same", space: "beta", ...SCOPE });

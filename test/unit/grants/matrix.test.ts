@@ -571,6 +571,7 @@ describe("the daemons' profiles", () => {
       "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
+      "traffic-monitor pub $JS.API.STREAM.MSG.DELETE.TASK_main",
     ]);
     const { holder, inboxNonce } = EXAMPLE_HOLDERS["history-purger"];
     expect(rowsOf("history-purger").map(({ account, op, subject }) => `${account} ${op} ${subject}`)).toEqual([

@@ -1,0 +1,29 @@
+/** NATS permissions for the delivery service's traffic monitor, which finds clients that disrupt others. */
+import { IMPORT_REPLIES, inboxGrant, jsApi } from "../protocol/base/broker-subjects.ts";
+import { spaceNames } from "../protocol/base/names.ts";
+import { spaceSubjects } from "../protocol/base/subjects.ts";
+import { MONITOR_QUEUE, rolePullSubjects, routeProbeSubject } from "../protocol/chat/senders.ts";
+import { storeExports } from "./exports.ts";
+import { Account, type HolderScope, type Row, pub, queueSub, sub } from "./row.ts";
+
+const { Front: front, Store: store } = Account;
+
+export function trafficMonitorRows({ space, holder, inboxNonce }: HolderScope): Row[] {
+  const { task } = spaceNames(space);
+  const clearPulls = "use up pulls that never expire";
+  return [
+    ...[front, store].map((account) => sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox")),
+    pub(front, routeProbeSubject(space, "*"), "detect dropped replies"),
+    sub(store, routeProbeSubject(space, "*"), "detect dropped replies"),
+    pub(store, IMPORT_REPLIES, "detect dropped replies"),
+    ...storeExports(space).map(({ subject }) =>
+      queueSub(front, subject, MONITOR_QUEUE, "find wildcard reply subjects"),
+    ),
+    ...rolePullSubjects(space).map((subject) =>
+      queueSub(store, subject, MONITOR_QUEUE, "find pulls that never expire"),
+    ),
+    pub(store, jsApi.consumerInfo(task, "*"), clearPulls),
+    pub(store, spaceSubjects(space).svcGrant(holder.principal), clearPulls),
+    pub(store, jsApi.messageDelete(task), clearPulls),
+  ];
+}

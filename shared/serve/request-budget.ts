@@ -1,0 +1,193 @@
+/**
+ * Shares a daemon's time between its callers. Each caller has a token bucket. A request costs one token, plus one for
+ * every `BYTES_PER_TOKEN` of request and reply. A read can scan much more than it returns, so it pays for its CPU time
+ * if that costs more.
+ *
+ * Invariants
+ * 1. A caller that has run out is slowed only while others use the daemon, or while its own requests fail.
+ * 2. Its requests then wait, unparsed and in order. They are refused only if too many wait, or for too long.
+ * 3. A caller that keeps sending despite refusals is reported as flooding, and gets no further refusals.
+ */
+import { LRUCache } from "lru-cache";
+import { type CpuMeter, createCpuMeter } from "./cpu-meter.ts";
+import { createBuckets } from "./token-buckets.ts";
+
+export type RequestCost = { readonly replyBytes: number; readonly ok: boolean };
+
+/** Nobody waits for a `background` request, so it is no reason to slow others. A `read` must not be a long poll. */
+export type RequestKind = "read" | "background" | "other";
+
+export type BudgetedRequest = {
+  readonly command: string;
+  readonly bytes: number;
+  readonly kind: RequestKind;
+  /** Handles the request. Never rejects. */
+  readonly run: () => Promise<RequestCost>;
+  readonly refuse: () => void;
+};
+
+export type RequestBudgetOptions = {
+  readonly perSecond: number;
+  /** Called at most once a second per caller. */
+  readonly onFlood: (caller: string) => void;
+  readonly meter?: CpuMeter;
+  /** Monotonic milliseconds. */
+  readonly now: () => number;
+};
+
+export type RequestBudget = {
+  readonly submit: (caller: string, request: BudgetedRequest) => void;
+  /** Counts a refusal, and calls `reply` unless the caller is flooding. */
+  readonly refuse: (caller: string, reply: () => void) => void;
+  /** Starts all waiting requests. */
+  readonly flush: () => void;
+};
+
+const BYTES_PER_TOKEN = 4096;
+const CPU_MICROSECONDS_PER_TOKEN = 250;
+/** While others are active. The cost of a read is known only afterwards, so a burst of them must not start at once. */
+const MAX_RUNNING_READS = 4;
+const MAX_WAIT_MS = 10_000;
+/** A bucket holds this many seconds of tokens. It is also how long a caller counts as active. */
+const WINDOW_SECONDS = 5;
+const WINDOW_MS = WINDOW_SECONDS * 1000;
+/** As many as the SDK allows to be pending on one connection. */
+const MAX_WAITING = 1024;
+const MAX_WAITING_BYTES = 16 * 1024 * 1024;
+const REFUSALS = { burst: 2000, perMinute: 30_000 };
+const MAX_CALLERS = 10_000;
+
+type Caller = {
+  readonly name: string;
+  tokens: number;
+  refilledAt: number;
+  /** The cost of its last reply to each command, which is charged in advance for the next. */
+  readonly replyTokens: Map<string, number>;
+  runningReads: number;
+  isFailing: boolean;
+  reportedAt: number;
+  readonly waiting: { readonly request: BudgetedRequest; readonly since: number }[];
+  waitingBytes: number;
+};
+
+export function createRequestBudget({
+  perSecond,
+  onFlood,
+  now,
+  meter = createCpuMeter(),
+}: RequestBudgetOptions): RequestBudget {
+  const capacity = perSecond * WINDOW_SECONDS;
+  const callers = new LRUCache<string, Caller>({ maxSize: MAX_CALLERS, sizeCalculation: () => 1 });
+  const refusals = createBuckets(REFUSALS, MAX_CALLERS, now);
+  const activity = trackActivity(now);
+  /** Has an entry for each caller with waiting requests. */
+  const timers = new Map<Caller, NodeJS.Timeout>();
+
+  const callerOf = (name: string): Caller => {
+    let caller = callers.get(name);
+    if (caller === undefined) callers.set(name, (caller = newCaller(name)));
+    return caller;
+  };
+  const mayStart = (caller: Caller): boolean => {
+    const time = now();
+    caller.tokens = Math.min(capacity, caller.tokens + ((time - caller.refilledAt) * perSecond) / 1000);
+    caller.refilledAt = time;
+    if (activity.hasOthers(caller.name)) return caller.tokens >= 1 && caller.runningReads < MAX_RUNNING_READS;
+    return caller.tokens >= 1 || !caller.isFailing;
+  };
+  /** Debt is limited to one second, so that using an idle daemon is not paid for later. */
+  const charge = (caller: Caller, tokens: number): void => {
+    caller.tokens = Math.max(-perSecond, caller.tokens - tokens);
+  };
+  const start = (caller: Caller, request: BudgetedRequest): void => {
+    const advance = caller.replyTokens.get(request.command) ?? 0;
+    charge(caller, 1 + Math.floor(request.bytes / BYTES_PER_TOKEN) + advance);
+    const stopMeter = request.kind === "read" ? meter() : undefined;
+    if (stopMeter !== undefined) caller.runningReads += 1;
+    void request.run().then(({ replyBytes, ok }) => {
+      if (stopMeter !== undefined) caller.runningReads -= 1;
+      const cpuTokens = (stopMeter?.() ?? 0) / CPU_MICROSECONDS_PER_TOKEN;
+      const cost = Math.floor(Math.max(replyBytes / BYTES_PER_TOKEN, cpuTokens));
+      caller.replyTokens.set(request.command, cost);
+      caller.isFailing = !ok;
+      charge(caller, cost - advance);
+      if (caller.waiting.length > 0) resume(caller);
+    });
+  };
+  const refuse = (caller: Caller, reply: () => void): void => {
+    if (refusals.wait(caller.name) === 0) {
+      refusals.take(caller.name);
+      reply();
+    } else if (now() - caller.reportedAt >= 1000) {
+      caller.reportedAt = now();
+      onFlood(caller.name);
+    }
+  };
+  const resume = (caller: Caller, isFlush = false): void => {
+    clearTimeout(timers.get(caller));
+    timers.delete(caller);
+    for (let next = caller.waiting[0]; next !== undefined; next = caller.waiting[0]) {
+      const isStale = now() - next.since > MAX_WAIT_MS;
+      if (!isStale && !isFlush && !mayStart(caller)) {
+        // With tokens left, it is waiting for one of its reads, whose end resumes it.
+        const waitMs = caller.tokens >= 1 ? WINDOW_MS : Math.ceil(((1 - caller.tokens) * 1000) / perSecond);
+        timers.set(caller, setTimeout(resume, waitMs, caller));
+        return;
+      }
+      caller.waiting.shift();
+      caller.waitingBytes -= next.request.bytes;
+      if (isStale) refuse(caller, next.request.refuse);
+      else start(caller, next.request);
+    }
+  };
+
+  return {
+    submit: (name, request) => {
+      const caller = callerOf(name);
+      if (caller.waiting.length === 0 && mayStart(caller)) {
+        // Two heavy callers do not slow each other, because that would leave the daemon idle.
+        if (caller.tokens > capacity / 2 && request.kind !== "background") activity.record(name);
+        return start(caller, request);
+      }
+      const isFull = caller.waiting.length >= MAX_WAITING || caller.waitingBytes >= MAX_WAITING_BYTES;
+      if (isFull) return refuse(caller, request.refuse);
+      caller.waiting.push({ request, since: now() });
+      caller.waitingBytes += request.bytes;
+      if (!timers.has(caller)) resume(caller);
+    },
+    refuse: (name, reply) => refuse(callerOf(name), reply),
+    flush: () => {
+      for (const caller of timers.keys()) resume(caller, true);
+    },
+  };
+}
+
+function newCaller(name: string): Caller {
+  const never = Number.NEGATIVE_INFINITY;
+  return {
+    name,
+    tokens: 0,
+    refilledAt: never,
+    replyTokens: new Map(),
+    runningReads: 0,
+    isFailing: false,
+    reportedAt: never,
+    waiting: [],
+    waitingBytes: 0,
+  };
+}
+
+/** Remembering the last two distinct callers is enough to tell any caller whether another is active. */
+function trackActivity(now: () => number) {
+  let latest: string | undefined;
+  let latestAt = Number.NEGATIVE_INFINITY;
+  let previousAt = Number.NEGATIVE_INFINITY;
+  return {
+    record: (name: string): void => {
+      if (name !== latest) previousAt = latestAt;
+      latest = name;
+      latestAt = now();
+    },
+    hasOthers: (name: string): boolean => now() - (name === latest ? previousAt : latestAt) < WINDOW_MS,
+  };
+}

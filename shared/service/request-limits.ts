@@ -1,0 +1,76 @@
+/** Limits the size and rate of requests to a daemon's endpoint, and reports callers that flood it. */
+import { AnchorCommand, ProvisionerCommand, ReadCommand } from "../grants/commands.ts";
+import { type Principal, dotForm, parseDotForm } from "../protocol/base/principals.ts";
+import { DESCRIBE, EndpointName } from "../protocol/endpoint/grammar.ts";
+import { type RequestKind, createRequestBudget } from "../serve/request-budget.ts";
+import type { CallerLimits } from "../serve/serve.ts";
+import type { SpaceScope } from "./scope.ts";
+
+/** Closes a principal's connections. */
+export type Disconnect = (who: Principal) => Promise<unknown>;
+
+const KIB = 1024;
+/** Members may call these, and their arguments are a few names at most. */
+const SMALL_COMMANDS: ReadonlySet<string> = new Set([
+  DESCRIBE,
+  ProvisionerCommand.Space,
+  ProvisionerCommand.CallerView,
+  AnchorCommand.List,
+  "handle-list",
+  "session-close",
+]);
+
+/** The size above which a request is rejected unparsed. `own` is the limit that the service sets for the command. */
+export function maxRequestBytes(endpoint: string, command: string, own = Infinity): number {
+  if (SMALL_COMMANDS.has(command)) return 16 * KIB;
+  if (own < Infinity || (endpoint !== EndpointName.Auth && endpoint !== EndpointName.Provisioner)) return own;
+  // A registration carries the endpoint's schemas.
+  return command === ProvisionerCommand.Register ? 1024 * KIB : 256 * KIB;
+}
+
+const { Channels, Roster, History, DmHistory, OwnDms, Endpoints, Records, Goals, Recipients } = ReadCommand;
+const DELIVERY_KINDS = new Map<string, RequestKind>([
+  ...[Channels, Roster, History, DmHistory, OwnDms, Endpoints, Records, Goals].map((name) => [name, "read"] as const),
+  [Recipients, "background"],
+]);
+
+/** The budget shared by all messages whose sender is unknown. */
+const UNKNOWN_SENDER = "";
+/** Matches the start of a JSON object, except those that the broker generates. */
+const CLIENT_JSON = /^\s*\{(?!"(?:stream|error|server|type)")/;
+
+/**
+ * Any client can name another's request subject as its reply subject, and the broker then publishes an acknowledgement,
+ * status or trace there. A message that could be one of those must not count against the caller in its subject.
+ */
+export function provenSender(caller: Principal, payload: Uint8Array): string {
+  return CLIENT_JSON.test(String.fromCharCode(...payload.subarray(0, 12))) ? dotForm(caller) : UNKNOWN_SENDER;
+}
+
+/** Callers that have the same owner as `me` are exempt: the daemons, or everyone in an open space. */
+export function createCallerLimits(
+  scope: SpaceScope,
+  me: Principal,
+  disconnect?: Disconnect,
+): CallerLimits | undefined {
+  if (scope.floodResponse === "off") return undefined;
+  const disconnecting = new Set<string>();
+  const onFlood = (caller: string): void => {
+    const who = parseDotForm(caller);
+    scope.onViolation({ reason: "request-flood", principal: who && caller });
+    if (!who || !disconnect || scope.floodResponse !== "disconnect" || disconnecting.has(caller)) return;
+    disconnecting.add(caller);
+    void disconnect(who)
+      .catch((err: unknown) => scope.log.warn("Cannot disconnect a flooding client", { principal: caller, err }))
+      .finally(() => disconnecting.delete(caller));
+  };
+  return {
+    budget: createRequestBudget({ perSecond: scope.requestRate, onFlood, now: () => performance.now() }),
+    perSecond: scope.requestRate,
+    callerOf: (subject, payload) => {
+      const sender = provenSender(subject, payload);
+      return subject.owner === me.owner && sender !== UNKNOWN_SENDER ? undefined : sender;
+    },
+    kindOf: (command) => (scope.daemon === "delivery" ? DELIVERY_KINDS.get(command) : undefined) ?? "other",
+  };
+}
