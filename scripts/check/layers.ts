@@ -42,6 +42,7 @@ const MODULES: readonly Module[] = [
   },
   { path: "shared/files", layer: 1 },
   { path: "shared/http", layer: 1 },
+  { path: "shared/tracing", layer: 1 },
   { path: "shared/agents", layer: 2 },
   { path: "shared/trust", layer: 2 },
   { path: "shared/broker", layer: 2, beside: ["shared/trust"] },

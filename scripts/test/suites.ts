@@ -40,6 +40,7 @@ const SLOW = [
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
   "test/e2e/cli-approvals.test.ts",
   "test/e2e/cli-run.test.ts",
+  "test/e2e/tracing.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
   "test/unit/provisioner/submitted-contract.test.ts",

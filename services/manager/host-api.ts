@@ -37,6 +37,7 @@ const OPERATIONS = {
     Turn.extend({
       ...shape.AskArgs.pick({ prompt: true, schema: true, attempts: true }).partial().shape,
       from: text,
+      traceparent: text.optional(),
       waitMs: z.number().max(WAIT_MS),
     }),
     z.union([shape.TurnResult, shape.AskResult]).nullable(),

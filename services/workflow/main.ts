@@ -1,6 +1,7 @@
 /** The workflow host: runs durable programs that direct agents and people. */
 import { setFlagsFromString } from "node:v8";
 import { runService } from "../../shared/service/run.ts";
+import { exportTraces } from "../../shared/service/tracing.ts";
 import { workflowConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { workflowTelemetry } from "./telemetry.ts";
@@ -10,5 +11,6 @@ setFlagsFromString("--heap-growing-percent=50");
 
 void runService("workflow", workflowConfig, (context) => {
   const telemetry = workflowTelemetry(context);
-  return (scope) => openSpace(scope, context.values, telemetry(scope.space));
+  const tracing = exportTraces("workflow", context);
+  return (scope) => tracing.then(() => openSpace(scope, context.values, telemetry(scope.space)));
 });

@@ -2,7 +2,8 @@
 import type { Context } from "../../shared/daemon/lifecycle.ts";
 import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
 import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import type { RunEnd } from "../../shared/protocol/run/rows.ts";
+import type { RunEnd, RunRow } from "../../shared/protocol/run/rows.ts";
+import { recordRunSpan } from "./tracing.ts";
 
 const FAULT_LINES_PER_MINUTE = 30;
 
@@ -10,7 +11,7 @@ type Counts = Readonly<Record<string, number>>;
 
 export type Telemetry = {
   readonly started: (runId: string) => void;
-  readonly ended: (runId: string, end: RunEnd) => void;
+  readonly ended: (row: RunRow, end: RunEnd) => void;
   readonly tookOver: (runId: string) => void;
   readonly stepEnded: (result: string) => void;
   /** `action` completes the sentence "Could not …". */
@@ -63,9 +64,11 @@ export function workflowTelemetry({
       started.inc({ space });
       log.debug("Started a run", { space, runId });
     },
-    ended: (runId, { state, error }) => {
+    ended: (row, end) => {
+      const { state, error } = end;
+      recordRunSpan(space, row, end);
       ended.inc({ space, result: state });
-      log.info("Run ended", { space, runId, state, code: error?.code });
+      log.info("Run ended", { space, runId: row.runId, state, code: error?.code });
     },
     tookOver: (runId) => {
       takeovers.inc({ space });

@@ -26,6 +26,7 @@ import { RegisterAnswer, type ServeCredential } from "../protocol/api/provisione
 import { createExecutor } from "../serve/actions/executor.ts";
 import type { Guard } from "../serve/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../serve/serve.ts";
+import { activeTracer, startTracing } from "../tracing/tracer.ts";
 import { newKey } from "../trust/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import { trustedView } from "./trusted-view.ts";
@@ -92,6 +93,7 @@ const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);
+  await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
   const session = await connect({ presence: false, ...options });
   try {
     return await registerAndServe(options, session, hosted, contract);
@@ -196,6 +198,7 @@ async function registerAndServe(
       await current.end(reportStopped ? status("stopped") : undefined).catch(() => undefined);
       checkpoints.close();
       await session.close();
+      await activeTracer()?.flush();
       finish(cause);
     })());
 

@@ -12,6 +12,7 @@ import { isGoverned } from "../protocol/contract/traits.ts";
 import type { CommandContract } from "../protocol/endpoint/check-contract.ts";
 import { AuthzMode, DESCRIBE } from "../protocol/endpoint/grammar.ts";
 import type { Handler, HandlerTable } from "./handlers.ts";
+import { tracedHandler } from "./traced-handler.ts";
 
 export type ServedCommand = {
   readonly compiled: CompiledCommand;
@@ -47,7 +48,7 @@ export function servedCommands(
       const handle = isPool ? () => Promise.reject(unservable(`only workers run the items of ${name}`)) : given;
       if (handle === undefined) throw unservable(`the command ${name} has no handler`);
       checkServable(compiled, handle, checksTargets);
-      return [name, { compiled, contract: contractOf(compiled), handle }];
+      return [name, { compiled, contract: contractOf(compiled), handle: tracedHandler(name, handle) }];
     }),
   );
 }

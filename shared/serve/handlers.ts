@@ -13,6 +13,7 @@ export type CallContext = {
   readonly target: BodyTarget | undefined;
   /** Aborted at the caller's deadline. */
   readonly signal: AbortSignal;
+  /** The W3C trace context, if the caller sent one. Pass it to the calls that the handler makes. */
   readonly traceparent: string | undefined;
 };
 

@@ -57,13 +57,13 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
   const runner = agent.readyRunner;
   const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
   if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
-  const { turnId: id, from, prompt, schema, attempts } = args;
+  const { turnId: id, from, prompt, schema, attempts, traceparent } = args;
   const waiting = new AbortController();
   const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
   try {
     return await runner.call(
       "turn",
-      { id, from, prompt, schema, attempts, run: agent.record.goal.args.run },
+      { id, from, prompt, schema, attempts, traceparent, run: agent.record.goal.args.run },
       waiting.signal,
     );
   } catch (thrown) {

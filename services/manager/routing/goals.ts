@@ -145,7 +145,7 @@ export async function turn(
   action: ActionContext,
 ): Promise<NonNullable<HostResult<"turn">>> {
   const { agent: ref, timeoutMs = Infinity, ...request } = args;
-  const { caller, from, signal } = action;
+  const { caller, from, signal, traceparent } = action;
   const deadline = action.acceptedAt + timeoutMs;
   const turnId = digestHex(canonicalDigest([caller.uid, action.goalId, action.seq]));
   let pinned = ref;
@@ -158,7 +158,8 @@ export async function turn(
     const { agentId, info } = await find();
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
-    return (await context.fleet.call(info.manager, "turn", { ...request, agentId, turnId, from, waitMs })) ?? undefined;
+    const forwarded = { ...request, agentId, turnId, from, traceparent, waitMs };
+    return (await context.fleet.call(info.manager, "turn", forwarded)) ?? undefined;
   };
   const cancel = async (): Promise<void> => {
     const send = ({ agentId, info }: Found): Promise<null> =>

@@ -70,7 +70,7 @@ export async function cancelRun(
     assertUnfinished(row);
     return { ...LOAD_NOW, ...identity, heldUntil: undefined, end };
   });
-  host.telemetry.ended(runId, end);
+  host.telemetry.ended(before, end);
   return summariseRun({ ...before, end });
 }
 

@@ -16,7 +16,8 @@ const CONCURRENT_JOURNALS = 4;
 export function workflowHandlers(host: HostContext): HandlerTable {
   const [reading, changing] = [pLimit(CONCURRENT_JOURNALS), pLimit(CONCURRENT_JOURNALS)];
   return handlersOf(WORKFLOW_CLUSTER, {
-    "run-start": (args, { caller }) => startRun(host, { ...args, starter: { ...caller.principal, uid: caller.uid } }),
+    "run-start": (args, { caller, traceparent }) =>
+      startRun(host, { ...args, traceparent, starter: { ...caller.principal, uid: caller.uid } }),
     "run-fork": (args, { caller }) => changing(forkRun, host, caller, args),
     "run-list": (args, { caller }) => listRuns(host, caller, args),
     "run-show": (args, { caller }) => showRun(host, caller, args),

@@ -30,6 +30,7 @@ import { admitRun } from "../driver/admission.ts";
 import { loadRun } from "../driver/loaded-run.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { readRunState } from "../store/programs.ts";
+import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
 
 export const DEFAULT_NAME = "workflow";
@@ -38,6 +39,7 @@ const RUN_ID_LENGTH = 16;
 export type NewRun = StartArgs & {
   readonly starter: LifecycleRef;
   readonly schedule?: string;
+  readonly traceparent?: string | undefined;
   readonly fork?: {
     readonly from: NonNullable<RunSpec["forkedFrom"]>;
     readonly pins: Pins;
@@ -66,6 +68,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     startId,
     schedule,
     forkedFrom: fork?.from,
+    trace: beginRunSpan(request.traceparent),
   };
   const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {

@@ -10,6 +10,7 @@ import { despawnAgents } from "../effects/agents.ts";
 import { stopStep } from "../effects/dispatcher.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import type { JournalWriter } from "../store/journal-writer.ts";
+import { recordStepSpan } from "../tracing.ts";
 import { RunRevoked } from "./admission.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 
@@ -63,6 +64,8 @@ async function cancelPending(
   const pending = [...foldJournal(entries).values()].filter((entry) => entry.state === "pending" && isSelected(entry));
   await mapConcurrent(pending.toReversed(), CONCURRENCY, async (entry) => {
     await stopStep({ ...run, entries }, entry);
-    await append?.({ ...entry, ...fields, state: "settled", status: "cancelled", endedAt: run.host.now() });
+    const settled = { ...entry, ...fields, state: "settled", status: "cancelled", endedAt: run.host.now() } as const;
+    await append?.(settled);
+    recordStepSpan(run.row, settled);
   });
 }

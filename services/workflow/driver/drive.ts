@@ -68,7 +68,7 @@ async function endRun(host: HostContext, claimed: RunRow, end: RunEnd): Promise<
   const ended = await host.table.update(claimed.runId, (row) =>
     row.fencingToken === claimed.fencingToken && row.end === undefined ? { end } : undefined,
   );
-  if (ended !== undefined) host.telemetry.ended(ended.runId, end);
+  if (ended !== undefined) host.telemetry.ended(ended, end);
   return ended;
 }
 

@@ -14,6 +14,7 @@ import type { RunError } from "../../../shared/protocol/run/shapes.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
 import { runErrorOf } from "../effects/failures.ts";
 import { readProgram } from "../store/programs.ts";
+import { recordStepSpan } from "../tracing.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
 
@@ -51,7 +52,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   const append = (entry: JournalEntry): Promise<void> =>
     (drainUntil !== undefined || host.stopping.aborted) && entry.kind === "call" && entry.state === "pending"
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
-      : journal.append(entry);
+      : journal.append(entry).then(() => recordStepSpan(row, entry));
   const execution = execute(
     host.compile(source, row.name),
     { runId: row.runId, pins: run.spec.pins, input, journal: [...journal.stored.entries] },

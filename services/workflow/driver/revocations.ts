@@ -32,5 +32,5 @@ export async function endAsRevoked(host: HostContext, { runId }: RunRow, error: 
   const ended = await host.table.update(runId, (row) =>
     row.end === undefined ? { end, wake: undefined, paused: undefined } : undefined,
   );
-  if (ended !== undefined) host.telemetry.ended(runId, end);
+  if (ended !== undefined) host.telemetry.ended(ended, end);
 }

@@ -12,6 +12,7 @@ import type { Effect as CommandEffect } from "../../../shared/protocol/contract/
 import { DEFAULT_DEADLINE_MS, DeliveryClass, MAX_DEADLINE_MS } from "../../../shared/protocol/endpoint/envelope.ts";
 import { workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { RunRevoked } from "../driver/admission.ts";
+import { stepTrace } from "../tracing.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep } from "./failures.ts";
 import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
@@ -65,7 +66,8 @@ async function attempt(run: EffectContext, request: Request, before: Attempts): 
     if (contract.class !== DeliveryClass.Journal) {
       if (before.mayHaveRun && contract.effect !== "read")
         return failedStep(unknownOutcome(request, "was interrupted"));
-      const options = { deadlineMs: timeLeft(run, request), requestId: request.requestId };
+      const { requestId } = request;
+      const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
       ({ effect } = contract);
       return succeeded((await endpoints.call(endpoint, command, args, options)).data);
     }

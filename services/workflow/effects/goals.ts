@@ -4,6 +4,7 @@ import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
 import { effectSubject, resultSubject } from "../../../shared/protocol/journal/subjects.ts";
+import { stepTrace } from "../tracing.ts";
 import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 
@@ -48,7 +49,8 @@ export async function advanceGoal(
 ): Promise<GoalProgress> {
   const existing = await readGoal(run, step);
   if (existing !== undefined) return existing;
-  await (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, { id: step.requestId });
+  const options = { id: step.requestId, ...stepTrace(run.row, step.requestId) };
+  await (await run.client()).goalsAt(step.endpoint).submit(step.endpoint, command, args, options);
   return (await readGoal(run, step)) ?? waiting({ at: run.host.now() });
 }
 

@@ -58,6 +58,8 @@ export const RunRow = z.looseObject({
   starterUid: z.string(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
+  /** The W3C trace contexts of the run's span and of the request that started it. Absent if tracing was off. */
+  trace: z.object({ traceparent: z.string(), parent: z.string().optional() }).optional(),
   /** Increases each time a host claims the run. */
   fencingToken: count,
   host: z.string().optional(),

@@ -95,6 +95,8 @@ export type WorkflowTurn = {
   readonly schema?: Readonly<Record<string, string>> | undefined;
   /** How many turns the agent gets to give a valid answer. Default: 1. */
   readonly attempts?: number | undefined;
+  /** The trace context for the calls that the agent makes during the turn. */
+  readonly traceparent?: string | undefined;
 };
 
 export type TurnOutcome =

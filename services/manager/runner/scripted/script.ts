@@ -36,6 +36,10 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
     },
   ],
   [
+    /^invoke (\S+) (\S+) ?(.*)/s,
+    async ({ callTool }, endpoint, command, args) => (await callTool("cotal_invoke", { endpoint, command, args })).text,
+  ],
+  [
     /^work (\d+(?:\.\d+)?)s?$/i,
     async ({ sleep }, seconds) => {
       await sleep(Math.min(Number(seconds), MAX_WORK_SECONDS) * 1000);

@@ -21,7 +21,7 @@ const MAX_DELEGATIONS = 128;
 
 export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent {
   return {
-    session: { ...host.session, ...filteredReads(host), ...linkedSends(host) },
+    session: { ...host.session, ...filteredReads(host), ...linkedSends(host), ...tracedCalls(host) },
     inbox: turnInbox(host),
     permissions,
     resolveRecipient: async (who) => dotForm(await resolveRecipient(host.session, who)),
@@ -34,6 +34,19 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
     history: async (...args) => (await session.history(...args)).filter(({ from }) => isVisible(from.id)),
     // Peers write their own name, role and activity, so the roster could also carry unwanted text to the model.
     roster: async () => (await session.roster()).filter(({ id }) => isVisible(id)),
+  };
+}
+
+/** Makes the agent's calls part of the current workflow turn's trace. */
+function tracedCalls({ session, workflows, turn }: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
+  const traced =
+    <Result>(send: (endpoint: string, command: string, args: unknown, options: object) => Result) =>
+    (endpoint: string, command: string, args?: unknown, options?: object): Result =>
+      send(endpoint, command, args, { traceparent: workflows.get(turn()?.key ?? "")?.traceparent, ...options });
+  return {
+    call: traced(session.call),
+    submit: traced(session.submit),
+    endpoints: { ...session.endpoints, call: traced(session.endpoints.call) },
   };
 }
 
