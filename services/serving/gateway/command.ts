@@ -4,7 +4,7 @@
  * Invariants
  * 1. The signed bytes are stored unchanged, once for each of the caller's sequence numbers. Sending them again finds
  *    the same input.
- * 2. An exhausted quota never refuses a retry. The storage quota also allows cancelling a pending operation.
+ * 2. An exhausted quota never refuses a retry, or the first attempts to cancel a pending operation.
  * 3. The end of a wait or a connection has no effect on the operation.
  */
 import { isCode } from "../../../shared/broker/errors.ts";
@@ -59,9 +59,9 @@ type Accepted = { readonly input: number; readonly isNew: boolean };
 
 async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
   const { store, quotas } = realm;
-  const { freesSlot } = await authorize(realm, caller, send);
+  const { cancels } = await authorize(realm, caller, send);
   let exhausted = await quotas.check(caller.service, caller.principal);
-  if (exhausted === undefined || (exhausted === "storage_full" && freesSlot)) {
+  if (exhausted === undefined || (cancels !== undefined && quotas.allowsCancel(exhausted, cancels))) {
     try {
       const { seq, data } = await store.createOnce(store.subjects.input(caller.service, send), frame);
       if (!frame.equals(data)) throw refuse("sequence_conflict");
@@ -78,12 +78,11 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
   return { input, isNew: false };
 }
 
-/** Checks the caller's permission for the application that the command would reach. */
-async function authorize(
-  { store, access }: Realm,
-  caller: Caller,
-  send: Send,
-): Promise<{ readonly freesSlot: boolean }> {
+/**
+ * Checks the caller's permission for the application that the command would reach. If the command would cancel a
+ * pending operation, `cancels` is the input that admitted it.
+ */
+async function authorize({ store, access }: Realm, caller: Caller, send: Send): Promise<{ readonly cancels?: number }> {
   const command = callerCommand(send);
   if (command.kind === "cancel") {
     const operation = await store.readOutcome(
@@ -91,11 +90,11 @@ async function authorize(
       servingKey.operation(caller.principal, command.operation),
     );
     await access.require(caller, "command", operation?.value.target);
-    return { freesSlot: operation?.value.phase === "pending" };
+    return operation?.value.phase === "pending" ? { cancels: operation.value.correlation } : {};
   }
   const binding = await store.binding(caller.service, command.revision);
   await access.require(caller, "command", binding?.application);
   // A future revision could name an application that the caller may not use.
   if (binding === undefined) throw refuse("revision_mismatch");
-  return { freesSlot: false };
+  return {};
 }

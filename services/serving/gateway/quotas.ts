@@ -5,6 +5,7 @@
  * Counting needs two reads, so it is skipped while the stream has grown too little to reach a limit. Requests that are
  * in progress together can exceed a limit by their number.
  */
+import { LRUCache } from "lru-cache";
 import { directCount, directPage } from "../../../shared/broker/storage/pages.ts";
 import { servingKey } from "../../../shared/protocol/serving/keys.ts";
 import { NO_ACTIVITY } from "../../../shared/protocol/serving/records.ts";
@@ -18,9 +19,14 @@ type Usage = Exhausted | "only_reserve_left";
 const RESERVE = 0.05;
 const CALLER_SHARE = 0.01;
 const MAX_REQUESTS_PER_COUNT = 100;
+/** For each operation. It stays pending while its owner is down, so its cancellations could otherwise pile up. */
+const MAX_CANCELS_OVER_BACKLOG = 4;
+const MAX_TRACKED_OPERATIONS = 4096;
 
 export type Quotas = {
   readonly check: (service: number, principal: number) => Promise<Exhausted>;
+  /** Whether a cancellation may exceed the quota. `correlation` identifies its pending operation. */
+  readonly allowsCancel: (exhausted: Exhausted, correlation: number) => boolean;
   /** Reports the position of an input that this gateway stored. */
   readonly onAccepted: (position: number) => void;
 };
@@ -29,6 +35,7 @@ export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: Quo
   /** For each service, the stream position before which it cannot reach a limit. */
   const safeBefore = new Map<number, number>();
   const counting = new Map<number, Promise<Usage>>();
+  const cancels = new LRUCache<number, number>({ max: MAX_TRACKED_OPERATIONS });
   const unreserved = maxInputs - Math.floor(maxInputs * RESERVE);
   const isWithinShare = shareChecker(store, Math.ceil(maxInputs * CALLER_SHARE));
   let newest = Infinity;
@@ -54,6 +61,12 @@ export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: Quo
       const usage = await result;
       if (usage !== "only_reserve_left") return usage;
       return (await isWithinShare(store.subjects.inputsFrom(service, principal))) ? undefined : "storage_full";
+    },
+    allowsCancel: (exhausted, correlation) => {
+      if (exhausted !== "backlog_full") return true;
+      const attempts = (cancels.get(correlation) ?? 0) + 1;
+      cancels.set(correlation, attempts);
+      return attempts <= MAX_CANCELS_OVER_BACKLOG;
     },
     onAccepted: (position) => void (newest = position),
   };

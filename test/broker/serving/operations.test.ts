@@ -166,6 +166,23 @@ test("S.08 full quotas refuse new commands, but not retries, reads or cancellati
   expect(await client.status(2)).toMatchObject({ phase: "pending" });
 });
 
+test("a full backlog accepts a limited number of cancellations for a pending operation", async () => {
+  const service = await createService(rig, "backlog");
+  const { caller } = service;
+  const { url } = await rig.parts.startGateway({ maxBacklog: 1 });
+  const cancel = async (operation: number): Promise<number> =>
+    (await caller.offer(signSend(caller.profile, caller.key, { kind: "cancel", operation }), url)).code;
+  await caller.offer(caller.sign(1, "hold"));
+  await untilPending(service, 1);
+  await service.stopOwner();
+  await caller.offer(caller.sign(2, "a"));
+  expect(await cancel(9)).toBe(429);
+  for (const code of [202, 202, 202, 202, 429]) expect(await cancel(1)).toBe(code);
+  service.startOwner();
+  await untilPending(service, 0);
+  expect(await caller.history(1)).toEqual(["pending", "cancelled"]);
+});
+
 test("one caller cannot use up a service's storage", async () => {
   const service = await createService(rig, "reserve");
   const [busy, quiet] = [service.caller, await service.addCaller("quiet")];
