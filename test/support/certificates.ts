@@ -15,8 +15,8 @@ export type Certificate = {
 export type Authority = {
   /** The CA certificate as PEM. */
   readonly ca: string;
-  /** A certificate of a server at 127.0.0.1, ::1 and localhost. */
-  readonly issue: () => Certificate;
+  /** A certificate of a server at 127.0.0.1, ::1 and localhost, or only at the given IPv4 address. */
+  readonly issue: (address?: string) => Certificate;
 };
 
 export function newAuthority(name = "Throw-away CA"): Authority {
@@ -24,10 +24,11 @@ export function newAuthority(name = "Throw-away CA"): Authority {
   const ca = certificate({ subject: name, issuer: name, of: issuer.publicKey, by: issuer.privateKey, isCa: true });
   return {
     ca,
-    issue: () => {
+    issue: (address) => {
       const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
       const cert = certificate({
-        subject: "localhost",
+        subject: address ?? "localhost",
+        names: address === undefined ? NAMES : seq(tlv(0x87, Buffer.from(address.split(".").map(Number)))),
         issuer: name,
         of: publicKey,
         by: issuer.privateKey,
@@ -45,14 +46,15 @@ type Subject = {
   readonly of: KeyObject;
   readonly by: KeyObject;
   readonly isCa: boolean;
+  readonly names?: Buffer;
 };
 
 const DAY_MS = 86_400_000;
 
-function certificate({ subject, issuer, of, by, isCa }: Subject): string {
+function certificate({ subject, issuer, of, by, isCa, names = NAMES }: Subject): string {
   const extensions = isCa
     ? [extension(OID.basicConstraints, seq(TRUE)), extension(OID.keyUsage, bits(Buffer.of(0x06), 1))]
-    : [extension(OID.basicConstraints, seq()), extension(OID.subjectAltName, NAMES)];
+    : [extension(OID.basicConstraints, seq()), extension(OID.subjectAltName, names)];
   const content = seq(
     tlv(0xa0, integer(Buffer.of(2))),
     integer(Buffer.concat([Buffer.of(1), randomBytes(15)])),

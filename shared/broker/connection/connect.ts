@@ -28,6 +28,7 @@ import {
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
 import { enablePooledWrites } from "./pooled-writes.ts";
 import { enableFastRequests } from "./requests.ts";
+import { tlsOptions } from "./tls.ts";
 import { monitorConnection } from "./monitor.ts";
 import { type ReconnectGate, type CredentialProvider, createReconnectGate } from "./credential-provider.ts";
 
@@ -55,7 +56,7 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
 }
 
 function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, gate: ReconnectGate): ConnectionOptions {
-  const { reconnect, tls, credentialProvider } = options;
+  const { reconnect, credentialProvider } = options;
   return {
     servers: [...options.servers],
     name: options.name,
@@ -71,7 +72,7 @@ function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, gate: 
     // We count rejected logins ourselves, because nats.js does not reset its count after a success.
     ignoreAuthErrorAbort: true,
     noAsyncTraces: true,
-    ...(tls === undefined ? {} : { tls }),
+    ...tlsOptions(options),
   };
 }
 

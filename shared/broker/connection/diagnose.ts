@@ -6,6 +6,7 @@
  * the original length is dropped, twice, the length is the cause.
  */
 import { AuthorizationError, TimeoutError, type TlsOptions, connect } from "@nats-io/transport-node";
+import { tlsOptions } from "./tls.ts";
 import { connectBytes } from "./authenticator.ts";
 
 export type ProbeTarget = {
@@ -35,7 +36,7 @@ async function probe(target: ProbeTarget, name: string): Promise<"answered" | "d
       name,
       reconnect: false,
       timeout: target.timeoutMs,
-      ...(target.tls === undefined ? {} : { tls: target.tls }),
+      ...tlsOptions(target),
     });
     await nc.close();
     return "answered";
