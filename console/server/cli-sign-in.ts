@@ -67,13 +67,13 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
     client.expiry.refresh();
     return client;
   };
-  app.post(CliPath.Login, async ({ body }) => {
+  app.post(CliPath.Login, async ({ body, ip }) => {
     const { credentials, isOperator } = LoginRequest.parse(body);
     const [key, requests] = [newSecret(), new Requests()];
     const renew = (): Promise<unknown> =>
       clients.has(key) ? requests.ask("bearer") : Promise.reject(signedOutError());
     const operatorReport = async (): Promise<OperatorReport> => OperatorReport.parse(await requests.ask("report"));
-    const login = await logins.open(renewable(credentials, space, renew), isOperator ? { operatorReport } : {});
+    const login = await logins.open(ip, renewable(credentials, space, renew), isOperator ? { operatorReport } : {});
     const expiry = setTimeout(() => void login.session.close(), SILENCE_MS);
     clients.set(key, { login, requests, expiry });
     void login.session.closed.then(() => {

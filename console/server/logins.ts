@@ -15,6 +15,7 @@ import type { Attachment } from "../../shared/client/agents/index.ts";
 import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/client/index.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import type { ConsoleSettings } from "./config.ts";
+import { createConnectQueue } from "./connect-queue.ts";
 
 export type Login = {
   readonly session: Session;
@@ -32,7 +33,6 @@ export type BrowserKeys = { readonly cookie: string; readonly key: string };
 
 const MAX_LOGINS = 256;
 const MAX_LOGINS_PER_ACTOR = 8;
-const MAX_CONNECTING = 16;
 const MAX_BROWSERS_PER_LOGIN = 32;
 const CONNECT_MS = 20_000;
 const LINK_MS = 300_000;
@@ -48,18 +48,22 @@ const browserId = ({ cookie, key }: BrowserKeys): string => `${cookie} ${key}`;
 export class Logins {
   readonly #settings: ConsoleSettings;
   readonly #open = new Map<Login, Access>();
-  #connecting = 0;
+  readonly #queue = createConnectQueue();
 
   constructor(settings: ConsoleSettings) {
     this.#settings = settings;
   }
 
-  async open(credentials: SessionCredentials, hooks: Pick<Login, "operatorReport" | "onSignOut">): Promise<Login> {
-    if (this.#open.size >= MAX_LOGINS || this.#connecting >= MAX_CONNECTING) {
+  /** Sign-ins with the same `source` share a limit while they connect. */
+  async open(
+    source: string,
+    credentials: SessionCredentials,
+    hooks: Pick<Login, "operatorReport" | "onSignOut">,
+  ): Promise<Login> {
+    const connection = await this.#queue(source, () => {
+      if (this.#open.size < MAX_LOGINS) return openSession(this.#settings, credentials);
       throw notExecuted(ErrorCode.ResourceExhausted, "the console has too many sign-ins", "try again later");
-    }
-    this.#connecting += 1;
-    const connection = await openSession(this.#settings, credentials).finally(() => (this.#connecting -= 1));
+    });
     const auth = credentials.kind === "static" || credentials.kind === "open" ? credentials.kind : "user";
     const login: Login = { ...connection, ...hooks, auth, terminals: new Map(), streams: new Set() };
     const own = [...this.#open.keys(), login].filter(({ session }) => session.me.id === login.session.me.id);
@@ -136,7 +140,6 @@ async function openSession(
       if (event.type === "up") isConnected = true;
       else if (event.type === "down" && event.expired !== true) isConnected = false;
     },
-    ...(servers.some((server) => server.startsWith("tls:")) && { tls: {} }),
   }).finally(() => clearTimeout(timer));
   // The client states `session.me`. The broker denies any call under a false name, even while the daemons are down.
   await session.space().catch(async (thrown: unknown) => {

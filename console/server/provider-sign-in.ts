@@ -52,7 +52,9 @@ export function addProviderSignIn(app: FastifyInstance, logins: Logins, { space,
     attempts.delete(state);
     const idToken = renewing(attempt.provider, await redeemCode(attempt, state, new URL(request.url, origin())));
     const close = (): void => void login.session.close();
+    // Behind a proxy everyone has one address, so do not queue behind requests that nobody has authenticated.
     const login = await logins.open(
+      `provider ${request.ip}`,
       { kind: "user", space, actor: OWN_ACTOR, exchange: { url: exchange }, idToken },
       { onSignOut: close },
     );
