@@ -23,7 +23,7 @@ type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; rea
 
 const PERSONA_FILE = /^(?!readme\.)([\w-]{1,64})\.md$/i;
 
-/** If two `directories` have a file of the same name, the first one wins. */
+/** If two `directories` have a file of the same name, the first one that the owner may use wins. */
 export function createCatalog(directories: readonly string[], state: Pick<SharedState, "personas">): Catalog {
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
     const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
@@ -32,7 +32,9 @@ export function createCatalog(directories: readonly string[], state: Pick<Shared
       file: `${name}.md`,
       read: () => text,
     }));
-    const entries = [...directories.flatMap(filesIn), ...defined].filter(({ name }) => name === (wanted ?? name));
+    const entries = [...directories.flatMap(filesIn), ...defined].filter(
+      (entry) => entry.name === (wanted ?? entry.name) && describe(entry, owner, false) !== undefined,
+    );
     return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
   };
   return {
