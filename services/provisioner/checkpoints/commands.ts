@@ -15,11 +15,12 @@ import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts"
 import { encodeJson } from "../../../shared/protocol/base/json.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
 import { CheckpointSpec, settlementFilter } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { assertStorable } from "../../../shared/protocol/records/storable.ts";
 import type { SpaceContext } from "../context.ts";
 import { assertCurrentInstance } from "../serving/current-instance.ts";
-import { type ResumeContext, approvalFilter, compileAnswerSchema, resumeCheckpoint } from "./resume.ts";
+import { type ResumeContext, approvalFilter, compileAnswerSchema, isHolder, resumeCheckpoint } from "./resume.ts";
 import {
   type StoredCheckpoint,
   createCheckpoint,
@@ -74,7 +75,7 @@ function apply(
     case "cancel":
       return cancel(context, args);
     case "resume":
-      return resumeCheckpoint(context, args, args.by, args);
+      return resumeFor(context, args);
   }
 }
 
@@ -88,6 +89,18 @@ async function create(context: CheckpointContext, args: Args<"create">): Promise
     );
   }
   return createCheckpoint(context, CheckpointSpec.parse({ ...args, v: 1, createdAt: context.now() }));
+}
+
+/** `by` is only the endpoint's claim. Only a built-in service is trusted to say that an approver has answered. */
+async function resumeFor(context: CheckpointContext, args: Args<"resume">): Promise<StoredCheckpoint> {
+  if (!isCoreEndpoint(args.endpoint) && !isHolder(context, await loadCheckpoint(context, args), args.by)) {
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      "an endpoint may resume a checkpoint only for its holder",
+      "name the holder, or have an approver use cotal approve",
+    );
+  }
+  return resumeCheckpoint(context, args, args.by, args);
 }
 
 async function cancel(context: CheckpointContext, args: Args<"cancel">): Promise<StoredCheckpoint> {

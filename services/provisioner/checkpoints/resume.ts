@@ -77,14 +77,18 @@ export async function resumeCheckpoint(
   return settled;
 }
 
-async function assertMayAnswer(
-  context: ResumeContext,
-  { spec }: StoredCheckpoint,
+export function isHolder(
+  { settings }: ResumeContext,
+  { spec: { holder } }: StoredCheckpoint,
   by: CheckpointHolder,
-): Promise<void> {
-  const { holder, approval } = spec;
+): boolean {
   // An open space has no lifecycles: each connection makes up its own UID.
-  if (holder?.id === by.id && (holder.lifecycleUid === by.lifecycleUid || context.settings.auth === "open")) return;
+  return holder?.id === by.id && (holder.lifecycleUid === by.lifecycleUid || settings.auth === "open");
+}
+
+async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint, by: CheckpointHolder): Promise<void> {
+  const { approval } = stored.spec;
+  if (isHolder(context, stored, by)) return;
   if (approval !== undefined && (await approvalFilter(context, by))(approval)) return;
   throw notExecuted(
     ErrorCode.PermissionDenied,

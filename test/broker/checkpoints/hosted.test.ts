@@ -82,6 +82,12 @@ test("an approval needs the owner's approve capability and an answer that matche
   expect(await listed(alice)).not.toContain("deploy");
 });
 
+test("an endpoint cannot answer in an approver's name", async () => {
+  await checkpoints.create({ token: "claimed", deadline, approval: question() });
+  expect(await codeOf(checkpoints.resume("claimed", { by: alice.me }))).toBe("permission-denied");
+  expect((await checkpoints.cancel("claimed")).state).toBe("cancelled");
+});
+
 test("a named approver of another owner can deny", async () => {
   const approval = { ...question(), approver: dotForm(stranger.me.principal) };
   const asked = await checkpoints.create({ token: "named", deadline, schema: { type: "string" }, approval });
