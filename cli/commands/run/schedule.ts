@@ -35,7 +35,11 @@ export function registerSchedule(run: Command): void {
       .option(...OPERATOR_OPTION),
     list,
   );
-  handle(schedule.command("delete <name>").description("Delete a schedule. Its runs continue."), remove);
+  const deleteCommand = schedule
+    .command("delete <name>")
+    .description("Delete a schedule. Its runs continue.")
+    .option("--owner <owner>", "whose schedule to delete, as an admin (default: yours)");
+  handle(deleteCommand, remove);
 }
 
 const itemOf = (schedule: Schedule): Item => ({ kind: "schedule", ...withIsoTimestamps(schedule, "nextAt") });
@@ -63,13 +67,16 @@ async function list(invocation: Invocation<Identity>): Promise<void> {
   for (const schedule of schedules) out.item(itemOf(schedule));
   const rows = schedules.map((each) => {
     const last = each.skipped === undefined ? (each.lastRunId ?? "-") : `skipped: ${each.skipped}`;
-    return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last].map(oneLine);
+    return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last, each.createdBy].map(oneLine);
   });
-  out.lines(...tableWithHeader(["schedule", "program", "cron", "time zone", "next run", "last run"], rows));
+  out.lines(
+    ...tableWithHeader(["schedule", "program", "cron", "time zone", "next run", "last run", "created by"], rows),
+  );
   if (rows.length === 0) out.note("No schedules. Create one with: cotal run schedule set FILE --cron EXPRESSION");
 }
 
-async function remove(invocation: Invocation<object>, name = ""): Promise<void> {
-  const deleted = await withRuns(invocation, (runs) => runs.deleteSchedule(name));
+async function remove(invocation: Invocation<{ owner?: string }>, name = ""): Promise<void> {
+  const { owner } = invocation.options;
+  const deleted = await withRuns(invocation, (runs) => runs.deleteSchedule(name, { owner }));
   invocation.out.item({ ...itemOf(deleted), deleted: true }, `Deleted the schedule ${name}.`);
 }

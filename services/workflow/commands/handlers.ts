@@ -29,6 +29,6 @@ export function workflowHandlers(host: HostContext): HandlerTable {
     "run-prune": ({ olderThanMs }) => pruneRuns(host, olderThanMs),
     "schedule-set": (args, { caller }) => setSchedule(host, caller, args),
     "schedule-list": async (_, { caller }) => ({ schedules: await listSchedules(host, caller) }),
-    "schedule-delete": ({ schedule }, { caller }) => deleteSchedule(host, caller, schedule),
+    "schedule-delete": (args, { caller }) => deleteSchedule(host, caller, args),
   });
 }

@@ -13,7 +13,7 @@ import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../share
 import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import { Schedule, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
+import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { accessOf } from "./access.ts";
@@ -65,10 +65,17 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
   return Schedule.parse(row);
 }
 
-export async function deleteSchedule(host: HostContext, caller: Caller, name: string): Promise<Schedule> {
-  const deleted = await replaceSchedule(host, caller, name, (current) => {
-    if (current !== undefined) return DELETED;
-    throw notExecuted(ErrorCode.NotFound, `you have no schedule ${name}`, "list them with cotal run schedule list");
+/** Throws `not-found` also for a schedule that the caller may not see. */
+export async function deleteSchedule(host: HostContext, caller: Caller, args: ScheduleDeleteArgs): Promise<Schedule> {
+  const { schedule: name, owner = caller.principal.owner } = args;
+  const mayDelete = await accessOf(host, caller);
+  const deleted = await updateSchedule(host, workflowKey.schedule(owner, name), (current) => {
+    if (current !== undefined && mayDelete(current.createdBy, current.starterUid)) return DELETED;
+    throw notExecuted(
+      ErrorCode.NotFound,
+      `you have no schedule ${name}`,
+      "list them with cotal run schedule list; for another owner's, pass --owner",
+    );
   });
   return Schedule.parse(deleted);
 }

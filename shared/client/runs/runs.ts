@@ -60,7 +60,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     },
     setSchedule: (args) => call("schedule-set", args, shape.Schedule),
     schedules: async () => (await call("schedule-list", {}, shape.ScheduleList)).schedules,
-    deleteSchedule: (schedule) => call("schedule-delete", { schedule }, shape.Schedule),
+    deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };
   return runs;
 }

@@ -44,6 +44,9 @@ export type Runs = {
   readonly setSchedule: (args: shape.ScheduleSetArgs) => Promise<shape.Schedule>;
   /** Lists your schedules. */
   readonly schedules: () => Promise<shape.Schedule[]>;
-  /** Deletes a schedule. Runs that it has started continue. */
-  readonly deleteSchedule: (schedule: string) => Promise<shape.Schedule>;
+  /** Deletes a schedule. Runs that it has started continue. An admin may name another `owner`. */
+  readonly deleteSchedule: (
+    schedule: string,
+    options?: Pick<shape.ScheduleDeleteArgs, "owner">,
+  ) => Promise<shape.Schedule>;
 };

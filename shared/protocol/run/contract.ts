@@ -22,6 +22,6 @@ export const WORKFLOW_CLUSTER = defineCluster({
     { name: "run-prune", ...write, input: shape.PruneArgs, output: shape.Pruned },
     { name: "schedule-set", ...write, input: shape.ScheduleSetArgs, output: shape.Schedule },
     { name: "schedule-list", ...read, input: z.strictObject({}), output: shape.ScheduleList },
-    { name: "schedule-delete", ...write, input: shape.ScheduleArgs, output: shape.Schedule },
+    { name: "schedule-delete", ...write, input: shape.ScheduleDeleteArgs, output: shape.Schedule },
   ],
 });

@@ -1,6 +1,6 @@
 /** Arguments and replies of the `workflow` endpoint. Times are epoch milliseconds. */
 import { z } from "zod";
-import { ID_TOKEN } from "../base/grammar.ts";
+import { ID_TOKEN, OWNER_TOKEN } from "../base/grammar.ts";
 
 const count = z.int().nonnegative();
 const runId = z.string().regex(ID_TOKEN);
@@ -182,7 +182,11 @@ export type ForkArgs = z.infer<typeof ForkArgs>;
 export const PruneArgs = z.strictObject({ olderThanMs: count });
 export const Pruned = z.object({ pruned: count, remaining: count });
 
-export const ScheduleArgs = z.strictObject({ schedule: z.string().regex(ID_TOKEN) });
+const ScheduleArgs = z.strictObject({ schedule: z.string().regex(ID_TOKEN) });
+
+/** `owner` defaults to the caller's. */
+export const ScheduleDeleteArgs = ScheduleArgs.extend({ owner: z.string().regex(OWNER_TOKEN).optional() });
+export type ScheduleDeleteArgs = z.infer<typeof ScheduleDeleteArgs>;
 
 export const ScheduleSetArgs = ScheduleArgs.extend({
   ...program,

@@ -1,6 +1,8 @@
 /** Runs on a real space: effects, permissions, and the commands that control runs. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
+import { setSchedule } from "../../../services/workflow/commands/schedules.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { readJournal } from "../../../services/workflow/store/journal-reader.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { runsOf } from "../../../shared/client/runs/runs.ts";
@@ -194,6 +196,18 @@ describe("permissions", () => {
     await workflow.write(key, { ...value, nextAt: 1 }, revision);
     await until("the tick is refused", async () => (await space.runs.schedules())[0]?.skipped !== undefined);
     expect((await space.runs.deleteSchedule("left")).lastRunId).toBeUndefined();
+  });
+
+  test("only an admin can delete another owner's schedule", async () => {
+    const owner = `u_${"b".repeat(26)}`;
+    const other = { principal: { owner, actor: "cli" }, uid: "b".repeat(26) } as Caller;
+    for (const schedule of ["one", "two"])
+      await setSchedule(first.host, other, { schedule, source: "", cron: "0 0 1 1 *" });
+    await expect(space.runs.deleteSchedule("one", { owner })).rejects.toMatchObject({ code: "not-found" });
+    const admin = runsOf(await space.actor("chief", ["run", "admin"]));
+    expect(await admin.deleteSchedule("one", { owner })).toMatchObject({ createdBy: `${owner}.cli` });
+    await space.plane.json("run", "schedule", "delete", "two", "--owner", owner, "--as", "chief");
+    await expect(admin.deleteSchedule("two", { owner })).rejects.toMatchObject({ code: "not-found" });
   });
 
   test("F1.08 F1.09 a run keeps its ceiling, and its starter cannot approve or reach other runs", async () => {
