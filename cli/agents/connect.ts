@@ -1,9 +1,9 @@
 /** Opens a session for a command that works with managed agents. */
 import { agentsOf } from "../../shared/client/agents/agents.ts";
 import type { Agents } from "../../shared/client/agents/types.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
+import { requireUserAuth } from "../connection/target.ts";
 import { Exit } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import type { Invocation } from "../program.ts";
@@ -15,13 +15,7 @@ export async function withAgents<T>(invocation: Invocation<object>, run: (agents
 export async function agentSessionOptions(invocation: Invocation<object>): Promise<CliSessionOptions> {
   const { options, out } = invocation;
   const target = invocation.target();
-  if (target.auth !== undefined && target.auth !== "user") {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `managed agents need the auth mode user, but this space uses ${target.auth}`,
-      "start another space with cotal up --state DIR, or connect an agent yourself with cotal mcp",
-    );
-  }
+  requireUserAuth(target, "managed agents", "connect an agent yourself with cotal mcp");
   const credentials = await memberCredentials(target, options, out);
   return { target, credentials, out, isLongRunning: false };
 }

@@ -9,11 +9,11 @@ import {
   revokeHandle,
 } from "../../shared/client/signing/handles.ts";
 import { readStdinText, readTextFile } from "../../shared/files/text.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { type HandleCommand, type HandleGrant, MAX_CHAIN_BYTES } from "../../shared/protocol/signed/handles.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { operatorCredentials, withRail } from "../connection/operator.ts";
 import { withSession } from "../connection/session.ts";
+import { requireUserAuth } from "../connection/target.ts";
 import { UsageError, collectList } from "../exit.ts";
 import { jsonArgument, lifetimeOption } from "../json-argument.ts";
 import { examples } from "../output/help.ts";
@@ -103,13 +103,7 @@ async function readHandle(source: string): Promise<string> {
 async function withHandles<T>(invocation: Invocation<object>, run: (handles: Handles) => Promise<T>): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
-  if (target.auth !== undefined && target.auth !== "user") {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `handles need the auth mode user, but this space uses ${target.auth}`,
-      "start another space with cotal up --state DIR",
-    );
-  }
+  requireUserAuth(target, "handles");
   const credentials = await memberCredentials(target, options, out);
   return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(handlesOf(session)));
 }

@@ -6,6 +6,7 @@
 import { resolve } from "node:path";
 import { type LinkSecret, parseJoinLink } from "../../shared/protocol/chat/join-link.ts";
 import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { livePlane } from "../../launcher/plane-record.ts";
 import { DEFAULT_PORT, LOOPBACK, defaultState, readSavedSettings } from "../../launcher/state-folder.ts";
@@ -119,4 +120,14 @@ function localAuthMode(state: string, server: string): { readonly auth?: AuthMod
     localServer(state),
   ];
   return localAddresses.includes(server) ? { auth: remembered.auth } : {};
+}
+
+/** Throws if the space is known to have no sign-in. `features` is a plural noun, and `alternative` an instruction. */
+export function requireUserAuth({ auth }: Pick<Target, "auth">, features: string, alternative?: string): void {
+  if (auth === undefined || auth === "user") return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `${features} need the auth mode user, but this space uses ${auth}`,
+    `start another space with cotal up --state DIR${alternative === undefined ? "" : `, or ${alternative}`}`,
+  );
 }

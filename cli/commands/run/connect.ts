@@ -1,10 +1,10 @@
 /** Connects a command to the workflow host. */
 import { runsOf } from "../../../shared/client/runs/runs.ts";
 import type { Runs } from "../../../shared/client/runs/types.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { memberCredentials } from "../../auth/identity.ts";
 import { operatorCredentials, withRail } from "../../connection/operator.ts";
 import { withSession } from "../../connection/session.ts";
+import { requireUserAuth } from "../../connection/target.ts";
 import type { Invocation } from "../../program.ts";
 
 export type Identity = { readonly operator?: boolean };
@@ -17,13 +17,7 @@ export async function withRuns<T>(
 ): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
-  if (target.auth !== undefined && target.auth !== "user") {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `workflows need the auth mode user, but this space uses ${target.auth}`,
-      "start another space with cotal up --state DIR, or try the program with cotal run simulate",
-    );
-  }
+  requireUserAuth(target, "workflows", "try the program with cotal run simulate");
   if (options.operator === true) return withRail(target, operatorCredentials(target), (rail) => use(runsOf(rail)));
   const credentials = await memberCredentials(target, options, out);
   return withSession({ target, credentials, out, isLongRunning: false }, (session) => use(runsOf(session)));

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { UsageError } from "../../../cli/exit.ts";
-import { resolveTarget } from "../../../cli/connection/target.ts";
+import { resolveTarget, requireUserAuth } from "../../../cli/connection/target.ts";
 import { ownIdentity } from "../../../shared/daemon/process-identity.ts";
 import { writePlane } from "../../../launcher/plane-record.ts";
 import { defaultState, prepareState, writeSavedSettings } from "../../../launcher/state-folder.ts";
@@ -84,4 +84,11 @@ describe("the state directory", () => {
   ])("of %j is %s: an empty variable is an unset one", (env, expected) => {
     expect(defaultState(env)).toBe(expected);
   });
+});
+
+test("a feature that needs sign-in is refused only where the space is known to have none", () => {
+  for (const target of [{ auth: "user" }, {}] as const) expect(() => requireUserAuth(target, "handles")).not.toThrow();
+  expect(() => requireUserAuth({ auth: "open" }, "handles")).toThrow(
+    "handles need the auth mode user, but this space uses open",
+  );
 });
