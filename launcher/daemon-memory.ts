@@ -4,8 +4,8 @@
  * - V8's young generation is capped, because by default it grows to 128 MiB and stays there. The auth service gets
  *   more, or the data of in-flight connects is promoted to the old generation and collected late.
  * - glibc uses mmap for buffers of 16 KiB or more, so freeing one returns it to the kernel. Otherwise 64 KiB socket
- *   buffers fragment the heap. Other allocators ignore the variable. The workflow host keeps glibc's default of
- *   128 KiB, because it makes many small socket reads, and each would map and unmap a buffer.
+ *   buffers fragment the heap. Other allocators ignore the variable. The workflow host and the serving gateway keep
+ *   glibc's default of 128 KiB, because each of their many small socket reads would map and unmap a buffer.
  */
 import { DAEMONS, type DaemonName } from "../shared/trust/daemons.ts";
 
@@ -15,9 +15,9 @@ export type DaemonMemory = {
 };
 
 export function daemonMemory(name: DaemonName): DaemonMemory {
-  const threshold = name === "workflow" ? "131072" : "16384";
+  const threshold = name === "workflow" || name === "serving" ? "131072" : "16384";
   const flags = [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`];
-  // The host also sets this flag itself, but a flag that changes after the start invalidates V8's code cache.
-  if (name === "workflow") flags.push("--heap-growing-percent=50");
+  // Both also set this flag themselves, but a flag that changes after the start invalidates V8's code cache.
+  if (name === "workflow" || name === "serving") flags.push("--heap-growing-percent=50");
   return { flags, env: { MALLOC_MMAP_THRESHOLD_: threshold } };
 }

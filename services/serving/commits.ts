@@ -10,7 +10,7 @@ import type { Operation } from "../../shared/protocol/serving/records.ts";
 import type { Stored } from "../../shared/protocol/serving/views.ts";
 import type { ServingStore } from "./store.ts";
 
-/** The key of each operation that the commit's inputs named, with its record in hex if that changed. */
+/** The key of each operation that the commit's inputs named but did not admit, with its record in hex if changed. */
 const Announcement = z.object({
   service: z.number(),
   revision: z.number(),
@@ -30,20 +30,29 @@ export type OperationWatch = {
 
 export type WatchOperation = (service: number, key: Key<Operation>) => OperationWatch;
 
-export function announceCommit({ nc, subjects }: ServingStore, announcement: Announcement): void {
-  if (announcement.operations.length > 0) nc.publish(subjects.commits, encodeJson(announcement));
+/** A gateway that shares the owner's store is told directly, which saves a round trip. The repeat is harmless. */
+const localGateways = new WeakMap<ServingStore, (announcement: Announcement) => void>();
+
+export function announceCommit(store: ServingStore, announcement: Announcement): void {
+  if (announcement.operations.length === 0) return;
+  localGateways.get(store)?.(announcement);
+  store.nc.publish(store.subjects.commits, encodeJson(announcement));
 }
 
 /** Subscribes until the connection closes. */
-export function watchCommits({ nc, subjects }: ServingStore): WatchOperation {
+export function watchCommits(store: ServingStore): WatchOperation {
   const listeners = new Map<string, Set<(entry: Entry) => void>>();
-  nc.subscribe(subjects.commits, {
+  const notify = ({ service, revision, operations }: Announcement): void => {
+    for (const { key, record } of operations) {
+      for (const listener of listeners.get(`${service} ${key}`) ?? []) listener({ record, revision });
+    }
+  };
+  localGateways.set(store, notify);
+  store.nc.subscribe(store.subjects.commits, {
     callback: (error, message) => {
       if (error !== null || listeners.size === 0) return;
-      const { service, revision = 0, operations = [] } = Announcement.safeParse(parseJson(message.data)).data ?? {};
-      for (const { key, record } of operations) {
-        for (const listener of listeners.get(`${service} ${key}`) ?? []) listener({ record, revision });
-      }
+      const { data } = Announcement.safeParse(parseJson(message.data));
+      if (data !== undefined) notify(data);
     },
   });
   return (service, key) => {

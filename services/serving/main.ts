@@ -1,4 +1,5 @@
 /** The serving gateway: accepts signed commands over HTTP, passes them to endpoints and records their outcomes. */
+import { setFlagsFromString } from "node:v8";
 import { refuse } from "../../shared/protocol/serving/refusals.ts";
 import { runService } from "../../shared/service/run.ts";
 import { spacesWithKeys } from "../../shared/trust/daemon-folder.ts";
@@ -7,6 +8,9 @@ import { listen } from "./gateway/listen.ts";
 import type { Realm } from "./gateway/realm.ts";
 import { openSpace } from "./open-space.ts";
 import { gatewayTelemetry, ownerTelemetry } from "./telemetry.ts";
+
+// Finished requests are garbage in the old generation, which V8 otherwise lets grow to four times its live size.
+setFlagsFromString("--heap-growing-percent=50");
 
 void runService("serving", servingConfig, (context) => {
   const { values } = context;

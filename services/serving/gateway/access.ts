@@ -8,6 +8,7 @@
  */
 import { type KeyObject, createPublicKey, verify } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { promisify } from "node:util";
 import { LRUCache } from "lru-cache";
 import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { servingKey } from "../../../shared/protocol/serving/keys.ts";
@@ -17,6 +18,8 @@ import { type ActiveActor, type ReadActor, mayUse } from "../actors.ts";
 import type { ServingStore } from "../store.ts";
 
 const MAX_CACHED = 1024;
+
+const verifyInThreadPool = promisify(verify);
 
 type Claim = Pick<Send, "ingress" | "service" | "principal" | "epoch">;
 type Authority = { readonly policy: Policy; readonly actor: ActiveActor | undefined };
@@ -36,9 +39,10 @@ export class Access {
   readonly #readActor: ReadActor;
   readonly #keys = new LRUCache<string, KeyObject>({ max: MAX_CACHED, memoMethod: importKey });
   /**
-   * Principals known to have had a policy. Their number is valid, so their actor is read in parallel with the policy.
+   * The key last seen for each principal that has had a policy. It lets the signature check and the read of the actor
+   * run in parallel with the read of the policy.
    */
-  readonly #known = new LRUCache<number, true>({ max: MAX_CACHED });
+  readonly #lastKeys = new LRUCache<number, string>({ max: MAX_CACHED });
   readonly #latest = new LRUCache<string, SharedRead>({ max: MAX_CACHED });
 
   constructor(store: ServingStore, readActor: ReadActor) {
@@ -54,11 +58,13 @@ export class Access {
     const configuration = await this.#store.configuration(service);
     if (configuration === undefined) throw refuse("unknown_service");
     if (configuration.ingress !== ingress) throw refuse("foreign_audience");
-    const authority = await this.#current(service, principal);
-    const isSignedBy = (key: string | undefined): boolean =>
-      key !== undefined && verify(null, signed, this.#keys.memo(key), signature);
-    if (!isSignedBy(authority?.policy.credential.publicKey)) {
-      throw refuse(isSignedBy(authority?.policy.previousKey) ? "stale_epoch" : "bad_signature");
+    const isSignedBy = async (key: string | undefined): Promise<boolean> =>
+      key !== undefined && verifyInThreadPool(null, signed, this.#keys.memo(key), signature);
+    const lastKey = this.#lastKeys.get(principal);
+    const [authority, matchesLastKey] = await Promise.all([this.#current(service, principal), isSignedBy(lastKey)]);
+    const currentKey = authority?.policy.credential.publicKey;
+    if (!(currentKey === lastKey ? matchesLastKey : await isSignedBy(currentKey))) {
+      throw refuse((await isSignedBy(authority?.policy.previousKey)) ? "stale_epoch" : "bad_signature");
     }
     return toCaller(configuration, principal, epoch, authority);
   }
@@ -98,13 +104,14 @@ export class Access {
 
   async #read(service: number, principal: number): Promise<Authority | undefined> {
     const reading = this.#store.read(service, servingKey.policy(principal));
-    if (!this.#known.has(principal) && (await reading) === undefined) return undefined;
-    this.#known.set(principal, true);
+    if (!this.#lastKeys.has(principal) && (await reading) === undefined) return undefined;
     const [policy, actor] = await Promise.all([
       reading,
       this.#store.nameOf("principal", principal).then(toPrincipal).then(this.#readActor),
     ]);
-    return policy && { policy: policy.value, actor };
+    if (policy === undefined) return undefined;
+    this.#lastKeys.set(principal, policy.value.credential.publicKey);
+    return { policy: policy.value, actor };
   }
 }
 

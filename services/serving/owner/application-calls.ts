@@ -3,7 +3,7 @@
  * application gets its own credential and connection, on first use. All have the same contract, so its digests are
  * known without calling `describe`.
  */
-import { randomBytes } from "node:crypto";
+import { pooledRandom } from "../../../shared/client/random.ts";
 import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
 import type { Digests } from "../../../shared/client/rpc/request.ts";
 import { watchDenials } from "../../../shared/client/session/denials.ts";
@@ -49,7 +49,7 @@ async function connect(
     caller: me,
     name: me.principal.actor,
     denials: watchDenials(nc),
-    random: randomBytes,
+    random: pooledRandom(),
     digests: (_endpoint, command) => digests.get(command),
   });
 }

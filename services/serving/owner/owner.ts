@@ -45,6 +45,7 @@ export async function runOwner(
   try {
     sendCalls(state.active);
     while (!signal.aborted) {
+      await state.ready();
       const { inputs, isCaughtUp } = await queue.take();
       // Force timeouts only when caught up, so that a stored reply wins however long the owner was down.
       const overdueAt = isCaughtUp ? Date.now() - graceMs : 0;
@@ -86,7 +87,8 @@ function openQueue(store: ServingStore, service: number, cursor: number, signal:
   signal.addEventListener("abort", wake);
   return {
     take: async () => {
-      if (waiting.length === 0 && failure === undefined) await new Promise<void>((resolve) => (resume = resolve));
+      if (waiting.length === 0 && failure === undefined && !signal.aborted)
+        await new Promise<void>((resolve) => (resume = resolve));
       // Let inputs that have already reached the socket join this commit.
       await nextTurn();
       if (failure !== undefined) throw failure;

@@ -59,6 +59,11 @@ export class ServiceState {
     return this.#active.value;
   }
 
+  /** Resolves when the next commit can start at once. Inputs that arrive until then can still join it. */
+  async ready(): Promise<void> {
+    await this.#copying;
+  }
+
   /**
    * Handles the inputs in order, then ends the remaining waits whose deadline is before `overdueAt`. Returns each
    * input's rejection, if any. Calls must not overlap.
@@ -78,7 +83,9 @@ export class ServiceState {
     const next = nextActive(this.active, inputs, proposal, writes);
     this.#active = await (inputs.some(isAdministrative) ? this.#writeBatch(next) : this.#writeMessage(next));
 
-    const affected = [...inputs.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
+    // No request waits for an admission, so those are not announced.
+    const others = inputs.filter(({ position }) => !next.slots.some(({ correlation }) => correlation === position));
+    const affected = [...others.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
     const operations = affected.map(({ hex }) => ({ key: hex, record: writes.get(hex) }));
     announceCommit(this.#store, { service: this.#configuration.service, revision: this.#active.revision, operations });
     this.#copying = this.#copyFinal();
@@ -149,7 +156,7 @@ export class ServiceState {
         this.#store.createOnce(this.#subject(key), Buffer.from(record, "hex")),
       ),
     );
-    // The next commit reports a failure.
+    // `ready` and `commit` report a failure.
     copying.catch(() => undefined);
     return copying;
   }
