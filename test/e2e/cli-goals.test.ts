@@ -4,6 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { keyIdOf } from "../../shared/trust/artifacts.ts";
+import { newKey } from "../../shared/trust/keys.ts";
 import { type TestPlane, matching, startPlane } from "../support/cli.ts";
 import { startMcp } from "../support/mcp.ts";
 import { until } from "../support/until.ts";
@@ -109,10 +111,13 @@ test("cotal_invoke returns a waiting goal, and resumes it", async () => {
   ]);
 }, 90_000);
 
-test("after a restore, results are readable, open goals are uncertain and ids still deduplicate", async () => {
+test("after a restore, results and anchors are readable, open goals are uncertain and ids still deduplicate", async () => {
   const folder = mkdtempSync(join(tmpdir(), "cotal-goals-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   await plane.json(...submit("open"), "--detach");
+  const { publicKey } = newKey("user");
+  await plane.json("anchor", "add", "--public-key", publicKey, "--role", "receipts", "--scope", "*");
+  const revoked = await plane.json("anchor", "revoke", keyIdOf(publicKey));
   await plane.json("backup", "main", folder);
   await example.kill();
   await plane.stop();
@@ -120,6 +125,7 @@ test("after a restore, results are readable, open goals are uncertain and ids st
   await plane.json("restore", folder);
   const { json } = plane;
   plane = { ...plane, json: (...args) => json(...args, "--space", "main") };
+  expect(await plane.json("anchor", "list", keyIdOf(publicKey))).toEqual(revoked);
   expect(await Promise.all(["v12", "open"].map(show))).toMatchObject([
     { data: "released 1.2" },
     { state: "uncertain" },
