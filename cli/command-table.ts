@@ -225,6 +225,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       load: async () => (await import("./commands/endpoint.ts")).registerEndpoint,
     },
     {
+      name: "service",
+      summary: "Manage your own services and their callers",
+      load: async () => (await import("./commands/service.ts")).registerService,
+    },
+    {
       name: "serving",
       summary: "Accept and send durable commands over HTTP",
       load: async () => (await import("./commands/serving.ts")).registerServing,

@@ -30,4 +30,5 @@ async function assign({ options, out, target: getTarget }: Invocation<AssignOpti
   );
   out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${options.owner}.`);
   out.note("To let an actor serve it, pass --capability serve to cotal mint or cotal actor grant.");
+  out.note("With sign-in, its owner can instead approve it as a service: see cotal service --help.");
 }

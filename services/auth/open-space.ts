@@ -41,6 +41,7 @@ import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts
 import { startDelegation } from "./delegation/commands.ts";
 import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 import { startAuthorities } from "./managers/commands.ts";
+import { serviceAuthorityHandlers } from "./managed/services.ts";
 
 export type OpenSpaceOptions = HoldOptions & {
   readonly roles: { readonly edge: boolean; readonly plane: boolean };
@@ -117,6 +118,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
       ...startAuthorities(scope, { ...planeDeps, authority }, keys),
+      ...serviceAuthorityHandlers(planeDeps, keys),
       ...startDelegation(scope, {
         ...planeDeps,
         maxHandleSeconds: (options.maxHandleDays ?? DEFAULT_MAX_STURDY_DAYS) * 86_400,

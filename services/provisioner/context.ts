@@ -16,6 +16,8 @@ import type { InstanceLogin } from "../../shared/protocol/ledger/login-rows.ts";
 import type { Buckets } from "../../shared/serve/token-buckets.ts";
 import type { SigningKey } from "../../shared/trust/keys.ts";
 import type { ProvisionerKeys } from "./keys.ts";
+import type { AuthorityFamily } from "../../shared/protocol/ledger/endpoint-rows.ts";
+import type { StepAnswer, StepArgs } from "../../shared/protocol/user-services/contract.ts";
 
 export type GateReader = (uid: string) => Promise<StoredEntry | undefined>;
 
@@ -38,6 +40,10 @@ export type Serving = {
   readonly ledger: ServingLedger;
   /** Records the instance's host. With sign-in, returns a JWT that logs in through the auth callout. */
   readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
+  /** Has the auth service run a ledger step of a user-owned service. Present only with sign-in. */
+  readonly serviceStep?: (args: StepArgs) => Promise<StepAnswer>;
+  /** Set if `ledger` acts on an instance authority of this family. */
+  readonly family?: AuthorityFamily;
   /** The front account's public key. */
   readonly accountKey: string;
   readonly signer: SigningKey;

@@ -6,6 +6,7 @@
 import type { Connection } from "../../shared/broker/connection/connect.ts";
 import {
   AnchorCommand,
+  ServiceCommand,
   TraitCommand,
   PROVISIONER_ADMIN_COMMANDS,
   ProvisionerCommand,
@@ -37,7 +38,7 @@ const isStateCommand = (command: string): boolean => Object.values<string>(State
 export function provisionerLane(command: string): string {
   if (isOperatorCommand(command)) return "desk";
   if (isStateCommand(command) || Object.values<string>(AnchorCommand).includes(command)) return command;
-  if (Object.values<string>(TraitCommand).includes(command)) return command;
+  if (Object.values<string>(TraitCommand).includes(command) || command === ServiceCommand.Service) return command;
   return DAEMON_COMMANDS.includes(command) ? "daemons" : "members";
 }
 

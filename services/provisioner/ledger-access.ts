@@ -28,7 +28,7 @@ import type { SpaceScope } from "../../shared/service/scope.ts";
 import { staticOwner } from "../../shared/trust/owner.ts";
 import type { Authority, Serving } from "./context.ts";
 import type { ProvisionerKeys } from "./keys.ts";
-import { remoteServingLedger, requestCalloutJwt } from "./serving/remote-ledger.ts";
+import { remoteServingLedger, requestCalloutJwt, requestServiceStep } from "./serving/remote-ledger.ts";
 
 type LedgerAccess = {
   readonly ledger: DaemonLedger;
@@ -39,6 +39,7 @@ type LedgerAccess = {
   /** The ledger operations that register custom endpoints. `front` is used to check who is connected. */
   readonly serving: (front: Connection) => ServingLedger;
   readonly recordLogin: Serving["recordLogin"];
+  readonly serviceStep?: Serving["serviceStep"];
   readonly ownerOf: Serving["ownerOf"];
 };
 
@@ -51,6 +52,7 @@ export function accessThroughAuth(scope: SpaceScope, identity: Identity): Ledger
     recordIssued: () => Promise.resolve(),
     serving: () => remoteServingLedger(call),
     recordLogin: (login) => requestCalloutJwt(call, login),
+    serviceStep: (args) => requestServiceStep(call, args),
     ownerOf: (text) => {
       if (DERIVED_OWNER_TOKEN.test(text)) return text;
       throw badRequest(

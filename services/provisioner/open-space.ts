@@ -92,6 +92,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
       lifeSeconds: options.serveSeconds,
       recordLogin: access.recordLogin,
       ownerOf: access.ownerOf,
+      ...(access.serviceStep && { serviceStep: access.serviceStep }),
     },
     daemon: (name) => daemonPrincipal(keys.ownerSecret, space, name),
   };

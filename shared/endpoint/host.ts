@@ -39,12 +39,15 @@ import { anchorsOf } from "../client/signing/anchors.ts";
 import type { ReceiptOptions } from "./governed/context.ts";
 import { assertEnforceable, enforceTraits } from "./governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "./governed/receipts.ts";
+import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
 
 export type HostedEndpoint = ReceiptOptions & {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
   readonly endpoint: string;
   readonly clusters: readonly ClusterDeclaration[];
   readonly handlers: HandlerTable;
+  /** Hosts it as a user-owned service, which needs its owner's approval instead of the `serve` capability. */
+  readonly service?: ServiceOptions;
   /** An existing instance to take over once its previous process has stopped. By default a new one is created. */
   readonly instanceId?: string;
   /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
@@ -89,7 +92,7 @@ const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
 const RENEW_AT = { from: 0.45, spread: 0.1 } as const;
 const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 
-/** Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability. */
+/** Connects, registers the endpoint and resolves once it is serving. Without `service`, the actor needs `serve`. */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);
@@ -116,10 +119,9 @@ async function registerAndServe(
     await retryRegistration(check, hosted, options.signal);
   }
   const user = newKey("user");
-  const register = async (args: object, deadlineMs: number): Promise<RegisterAnswer> =>
-    RegisterAnswer.parse(
-      (await session.call(EndpointName.Provisioner, ProvisionerCommand.Register, args, { deadlineMs })).data,
-    );
+  const approve = () => awaitApproval(session, hosted, contract, options.signal);
+  const service = hosted.service && (await retryRegistration(approve, hosted, options.signal));
+  const register = service?.register ?? registerWithCapability(session);
   const registration = {
     endpoint,
     userKey: user.publicKey,
@@ -172,6 +174,7 @@ async function registerAndServe(
         view: trustedView({ call: session.call, endpoint, contract, ...faultHandler(hosted) }),
         ...(hosted.checkTarget === undefined ? {} : { checkTarget: hosted.checkTarget }),
         ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),
+        ...service?.checks,
         concurrency: hosted.concurrency ?? DEFAULTS.concurrency,
         perCaller: hosted.perCaller ?? DEFAULTS.perCaller,
         onServed: hosted.onServed ?? (() => undefined),
@@ -254,6 +257,13 @@ async function registerAndServe(
     closed,
     drain: () => stop(undefined, true),
   };
+}
+
+function registerWithCapability({ call }: Session): ApprovedService["register"] {
+  return async (args, deadlineMs) =>
+    RegisterAnswer.parse(
+      (await call(EndpointName.Provisioner, ProvisionerCommand.Register, args, { deadlineMs })).data,
+    );
 }
 
 /**

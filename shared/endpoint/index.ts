@@ -15,6 +15,9 @@ export { type GuardDecision, defineGuard, governedTraits, guardedBy, priced } fr
 export type { ArgumentLimits, GuardRequest } from "../protocol/signed/guards.ts";
 export { definePool, registerVirtualEndpoint } from "./pools/declare.ts";
 export { type WorkFunction, type WorkItem, type Worker, type WorkerOptions, startWorker } from "./pools/worker.ts";
+export { type Services, servicesOf } from "../client/user-services/services.ts";
+export type { ServiceCaller, ServiceStatus } from "../protocol/user-services/contract.ts";
+export type { ServiceOptions } from "./user-service.ts";
 export type { Emit } from "./events.ts";
 export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";
 /** The zod that this package uses. Schemas built with it match the types above, whichever zod the application has. */

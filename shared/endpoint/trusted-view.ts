@@ -15,14 +15,17 @@ import { dotForm } from "../protocol/base/principals.ts";
 import type { Contract } from "../protocol/contract/contract.ts";
 import type { TrustedView } from "../protocol/contract/descriptor.ts";
 import { type Capability, grantsCommand, parseCapability } from "../protocol/endpoint/capabilities.ts";
-import { CallerViewAnswer } from "../protocol/api/caller-view-shapes.ts";
+import { CallerViewAnswer, type CallerViewArgs } from "../protocol/api/caller-view-shapes.ts";
 import { AuthzMode, type Caller, EndpointName } from "../protocol/endpoint/grammar.ts";
+import type { ServiceView } from "../protocol/user-services/contract.ts";
 
 export type TrustedViewOptions = {
   /** Calls as the hosting actor, because the instance's own credential cannot send requests. */
   readonly call: Call;
   readonly endpoint: string;
   readonly contract: Pick<Contract, "commands">;
+  /** Replaces the `caller-view` command. */
+  readonly read?: (caller: CallerViewArgs["caller"]) => Promise<ServiceView>;
   /** Timeout of one lookup. */
   readonly deadlineMs?: number;
   /** Called when a lookup fails. */
@@ -45,6 +48,13 @@ export function trustedView(options: TrustedViewOptions): ViewOf {
   const cache = new LRUCache<string, CacheEntry>({ max: MAX_CACHED });
   const lookups = new Map<string, Promise<TrustedView | undefined>>();
 
+  const callerView = async (caller: CallerViewArgs["caller"]): Promise<CallerViewAnswer> => {
+    const args = { endpoint, caller };
+    const { data } = await call(EndpointName.Provisioner, ProvisionerCommand.CallerView, args, { deadlineMs });
+    return CallerViewAnswer.parse(data);
+  };
+  const { read = callerView } = options;
+
   const lookUp = async (
     key: string,
     { principal: { owner, actor }, uid }: Caller,
@@ -52,9 +62,7 @@ export function trustedView(options: TrustedViewOptions): ViewOf {
     // The cache entry's age counts from the request, not from the reply.
     const at = now();
     try {
-      const args = { endpoint, caller: { owner, actor, uid } };
-      const { data } = await call(EndpointName.Provisioner, ProvisionerCommand.CallerView, args, { deadlineMs });
-      const view = viewFromCapabilities(options, CallerViewAnswer.parse(data));
+      const view = viewFromCapabilities(options, await read({ owner, actor, uid }));
       cache.set(key, { view, at });
       return view;
     } catch (thrown) {
@@ -85,7 +93,7 @@ const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([AuthzMode.Self, AuthzMode
 
 function viewFromCapabilities(
   { endpoint, contract }: TrustedViewOptions,
-  { capabilities }: CallerViewAnswer,
+  { capabilities, commands = [] }: ServiceView,
 ): TrustedView {
   // `null` means an open space, which has no access control.
   if (capabilities === null) return { admits: () => true };
@@ -99,6 +107,7 @@ function viewFromCapabilities(
     admits: (command, mode) => {
       const document = contract.commands.get(command)?.document;
       if (document === undefined || (mode !== undefined && !ALLOWED_MODES.has(mode))) return false;
+      if (commands.includes(command)) return true;
       return granted.some((capability) => grantsCommand(capability, { command, capability: document.capability }));
     },
   };

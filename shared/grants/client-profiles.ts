@@ -29,6 +29,7 @@ import { badRequest } from "../protocol/base/errors.ts";
 import {
   ANYCAST_COMMANDS,
   AnchorCommand,
+  ServiceCommand,
   TraitCommand,
   FEED_COMMANDS,
   MEMBER_COMMANDS,
@@ -153,6 +154,7 @@ export function agentRows(scope: AgentScope): Row[] {
     ...goalReadRows(scope),
     ...handleCallerRows(scope),
     ...commandRows(scope, [AnchorCommand.List], "§13.10 read trust anchors"),
+    ...commandRows(scope, [ServiceCommand.Service], "§13.1 own services"),
     ...bindRows(names.dm, dmDurable(me, uid), "§8 own inbox, bind only"),
     pub(front, subjects.handled(me, uid), "§8 report posts handled live"),
     ...bindRows(names.dlv, dlvDurable(me, uid), "§8 own channel copies, bind only"),
@@ -238,6 +240,7 @@ export function operatorRows(scope: HolderScope): Row[] {
     ...delegationOperatorRows(scope),
     ...commandRows(scope, Object.values(AnchorCommand), "§13.10 manage trust anchors"),
     ...commandRows(scope, Object.values(TraitCommand), "§13.7 sign governed traits"),
+    ...commandRows(scope, [ServiceCommand.Service], "§13.1 manage any owner's services"),
     ...managerStatusRows(scope),
     ...authorityOperatorRows(scope),
     ...commandRows(scope, [POOLS_COMMAND], "inspect work pools"),

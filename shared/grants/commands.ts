@@ -235,3 +235,6 @@ export const MANAGER_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map(
 
 /** Served by the provisioner. Only the operator may change trust anchors. */
 export const AnchorCommand = { List: "anchors", Add: "anchor-add", Revoke: "anchor-revoke" } as const;
+
+/** For user-owned services. Agents call the first on the provisioner, which calls the second on the auth service. */
+export const ServiceCommand = { Service: "service", Authority: "service-authority" } as const;

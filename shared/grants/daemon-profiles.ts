@@ -33,6 +33,7 @@ import { LIVE_QUEUE, Plane, TAKE_QUEUE, spaceSubjects } from "../protocol/base/s
 import {
   PROVISIONER_ADMIN_COMMANDS,
   AnchorCommand,
+  ServiceCommand,
   TraitCommand,
   AuthCommand,
   EVICTION_COMMANDS,
@@ -151,6 +152,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ...Object.values(StateCommand),
       ...Object.values(AnchorCommand),
       ...Object.values(TraitCommand),
+      ServiceCommand.Service,
       POOLS_COMMAND,
       HANDLE_CHECK,
       DESCRIBE,
@@ -346,6 +348,7 @@ export function authServerRows(scope: ServeScope): Row[] {
       ...Object.values(AuthCommand),
       ...DELEGATION_COMMANDS,
       ...AUTHORITY_COMMANDS,
+      ServiceCommand.Authority,
       DESCRIBE,
     ]),
     pub(front, sys.ownConnections, "§13.1 check whether a retired lifecycle is still connected"),
@@ -530,8 +533,8 @@ export function registrarRows(scope: HolderScope): Row[] {
   return [
     inbox(front, scope),
     sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
-    ...[AuthCommand.DaemonEnter, AuthCommand.Serving, AuthCommand.InstanceLogin].map((command) =>
-      pub(front, ep.oneGrant(EndpointName.Auth, command, scope.holder), "request ledger writes"),
+    ...[AuthCommand.DaemonEnter, AuthCommand.Serving, AuthCommand.InstanceLogin, ServiceCommand.Authority].map(
+      (command) => pub(front, ep.oneGrant(EndpointName.Auth, command, scope.holder), "request ledger writes"),
     ),
   ];
 }

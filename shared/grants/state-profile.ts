@@ -30,14 +30,20 @@ export function watchRows(space: string): Row[] {
   ];
 }
 
-/** Allows writing checkpoints, their answers, anchors, traits and endpoints' own records. A restore also needs this. */
+/** Allows writing checkpoints, anchors, traits, services and endpoints' own records. A restore also needs this. */
 export function stateRecordRows(space: string): Row[] {
   const halves = (["spec", "status"] as const).flatMap((half) => [
     recordFilter("cp", half),
     recordFilter("signer", half),
     customRecordFilter(half),
   ]);
-  return [...halves, recordFilter("answer"), recordFilter("trait")].map((filter) =>
+  return [
+    ...halves,
+    recordFilter("answer"),
+    recordFilter("trait"),
+    recordFilter("services"),
+    recordFilter("servicepolicy"),
+  ].map((filter) =>
     pub(
       store,
       kvKey(spaceNames(space).bucket.records, filter),

@@ -1,12 +1,15 @@
 /** Uses the installed package from an empty project. To test another Node version, put it first on PATH. */
+import { once } from "node:events";
 import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { startClusterWorld } from "../support/cluster-world.ts";
 import { type Project, createGitUrl, installInEmptyProject, packTarball } from "../support/installed-package.ts";
 import { freePort } from "../support/nats-server.ts";
 import { expectServingExample } from "../support/serving/example.ts";
+import { blockWith } from "../support/documented.ts";
 
 const MODULES = join(import.meta.dirname, "..", "..", "node_modules");
 
@@ -69,6 +72,29 @@ describe.each([
   test("a JavaScript program sends and receives", async () => {
     expect(await project.run("node", "messaging.mjs", server)).toBe("dm from alice: hello");
   });
+
+  test.runIf(createSource === packTarball)(
+    "a service goes from proposal to first call by the guide's commands",
+    async ({ onTestFinished }) => {
+      const block = (text: string): string => blockWith("guides/services.md", text);
+      const shell = (text: string) => project.run("bash", "-ec", block(text).replaceAll("npx ", "node_modules/.bin/"));
+      await shell("endpoint assign");
+      writeFileSync(join(project.directory, "notes.mjs"), block("// notes.mjs").replace("127.0.0.1:4222", server));
+      const service = execa("node", ["notes.mjs"], {
+        cwd: project.directory,
+        env: project.env,
+        extendEnv: false,
+        reject: false,
+      });
+      onTestFinished(async () => {
+        service.kill();
+        await service;
+      });
+      await once(service.stdout, "data");
+      expect(await shell("service allow")).toContain("2 notes about nats");
+    },
+    120_000,
+  );
 
   describe.runIf(createSource === packTarball)("an endpoint finishes an action after SIGKILL", () => {
     const ENDPOINT = "com.example.builder";

@@ -113,7 +113,7 @@ async function admit(
   // A `session-caller` connection lasts as long as its session with a manager, which may outlive the bearer (§10).
   const expires = Math.min(act.view === View.SessionCaller ? act.session.exp : exp, checked.rootExpires);
   if (expires <= iat) return deny(denials.bearer(BearerFault.Expired), who);
-  const minted = await mint(request, options, checked, { act, nonce, iat, expires });
+  const minted = await mintWithServices(request, options, checked, { act, nonce, iat, expires });
   if (typeof minted !== "string") return deny(minted, who);
 
   if (options.now() - startedAt >= options.answerMs) return deny(denials.late, who);
@@ -135,6 +135,21 @@ function inboxNonce(name: string | undefined, { lifecycleUid }: BearerAct): stri
 }
 
 type MintInput = { readonly act: BearerAct; readonly nonce: string; readonly iat: number; readonly expires: number };
+
+/** Leaves out the commands of services if they do not fit, so that another owner cannot prevent a login. */
+async function mintWithServices(
+  request: CalloutRequest,
+  options: AdmissionOptions,
+  checked: PassedCheck,
+  input: MintInput,
+): Promise<string | Denial> {
+  if (checked.serviceCommands !== undefined) {
+    const opened = { ...checked.opened, commands: [...checked.opened.commands, ...checked.serviceCommands] };
+    const minted = await mint(request, options, { ...checked, opened }, input);
+    if (typeof minted === "string") return minted;
+  }
+  return mint(request, options, checked, input);
+}
 
 async function mint(
   request: CalloutRequest,

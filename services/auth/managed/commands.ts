@@ -5,7 +5,7 @@
  * instances. Each is trusted to name the caller that it serves; that caller's permissions come from the ledger.
  */
 import { setMaxListeners } from "node:events";
-import { AuthCommand as Name } from "../../../shared/grants/commands.ts";
+import { AuthCommand as Name, ServiceCommand } from "../../../shared/grants/commands.ts";
 import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/grants/identity-grants.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import { recordLogin } from "../../../shared/ledger/serving/login.ts";
@@ -29,6 +29,7 @@ const OWN_LANES = new Set([
   ...AGENT_IDENTITY_COMMANDS,
   ...RUN_IDENTITY_COMMANDS,
   ...DELEGATION_COMMANDS,
+  ServiceCommand.Authority,
   ...AUTHORITY_COMMANDS,
 ]);
 

@@ -63,6 +63,8 @@ export type BearerCheck =
       readonly actor: ActorRow;
       /** The commands that the actor's capabilities allow. Empty for a bearer with a view. */
       readonly opened: AllowedCommands;
+      /** Further commands that the owners of services allow. */
+      readonly serviceCommands?: AllowedCommands["commands"] | undefined;
       /** Expiry of the root credential in Unix seconds. */
       readonly rootExpires: number;
       readonly stamp: CheckSnapshot;

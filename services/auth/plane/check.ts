@@ -38,6 +38,8 @@ import type {
 } from "./authority-type.ts";
 import { readChatGrant } from "./chat/check-chat.ts";
 import { type ViewDeps, viewRefusal } from "./views.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { CallerPolicyRow } from "../../../shared/protocol/user-services/rows.ts";
 
 type CheckDeps = ViewDeps;
 
@@ -117,11 +119,12 @@ async function decide(
   // These claims become parts of keys. One that contains a dot could address another actor's row.
   if (!valid) return reject(ErrorCode.Unauthenticated, "the bearer's identity claims are malformed");
   const who = { owner, actor };
-  const [row, root, head, gate] = await Promise.all([
+  const [row, root, head, gate, policy] = await Promise.all([
     CHAT_ACTOR.test(actor) ? readChatGrant(deps, act) : readActor(ledger, who),
     readRow(ledger, "auth", ledgerKey.cred(uid, credentialId), CredentialRow),
     readRow(ledger, "records", ledgerKey.head(who), HeadRow),
     readRow(ledger, "auth", ledgerKey.gate(uid), GateRow),
+    readRow(ledger, "records", recordKey("servicepolicy", { uid }), CallerPolicyRow),
     assertOrdinaryUid(uid),
   ]);
   const rejection =
@@ -138,8 +141,9 @@ async function decide(
   const viewRejection = await viewRefusal(deps, act, row.value);
   if (viewRejection !== undefined) return viewRejection;
   const opened = await allowedCommands(deps, act, row.value);
+  const serviceCommands = policy?.value.grants.map((grant) => ({ ...grant, scatter: false }));
   const snapshot = { act, actorRevision: row.revision, rows };
-  return { ok: true, actor: row.value, opened, rootExpires: root.value.exp, stamp: snapshot };
+  return { ok: true, actor: row.value, opened, serviceCommands, rootExpires: root.value.exp, stamp: snapshot };
 }
 
 const NO_COMMANDS: AllowedCommands = { commands: [], serves: false };

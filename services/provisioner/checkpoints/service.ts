@@ -1,4 +1,4 @@
-/** Starts the timer writer and the reconciler for one space, and returns the checkpoint and record handlers. */
+/** Starts the timer writer and the reconciler for one space, and returns the handlers that share their connection. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
@@ -16,6 +16,7 @@ import { reconcile } from "./reconciler.ts";
 import { NO_TIMER_HOOKS, type TimerHooks } from "./telemetry.ts";
 import { type TimerResult, handleFire, handleScheduleRequest } from "./timers.ts";
 import { createWaitingList } from "./waiting.ts";
+import { serviceHandlers } from "../user-services/command.ts";
 
 const RECONCILE_MS = pollInterval(5000);
 
@@ -43,11 +44,12 @@ export function startStateWriter(
   });
   void reconcileUntilStopped(context, hooks);
 
-  return handlersOf(STATE_CLUSTER, {
+  const handlers = handlersOf(STATE_CLUSTER, {
     checkpoint: (args, { caller }) => checkpointCommand(context, caller, args),
     approvals: (args, { caller }) => approvalsCommand(context, caller, args),
     record: (args, { caller }) => recordCommand(context, caller, args),
   });
+  return { ...handlers, ...serviceHandlers(space, context) };
 }
 
 async function verdictOf(handling: Promise<TimerResult>, hooks: TimerHooks): Promise<HandlerVerdict> {

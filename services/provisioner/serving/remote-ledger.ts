@@ -2,7 +2,7 @@
  * Forwards endpoint registration to the auth service, which writes the ledger in a space with sign-in. `assign` gives a
  * name its owner, `begin` freezes an instance's gate, `open` opens it, and `enter` records the instance's credential.
  */
-import { AuthCommand } from "../../../shared/grants/commands.ts";
+import { AuthCommand, ServiceCommand } from "../../../shared/grants/commands.ts";
 import type { ServingLedger } from "../../../shared/ledger/serving/types.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { ServingAnswer, type ServingArgs } from "../../../shared/protocol/api/auth-shapes.ts";
@@ -10,6 +10,12 @@ import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import type { OneShotCall } from "../../../shared/service/calls.ts";
 import { InstanceLoginAnswer } from "../../../shared/protocol/api/identity-shapes.ts";
 import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import {
+  SERVICE_AUTHORITY_CLUSTER,
+  StepAnswer,
+  type StepArgs,
+} from "../../../shared/protocol/user-services/contract.ts";
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
@@ -40,6 +46,11 @@ export function remoteServingLedger(send: OneShotCall): ServingLedger {
 
 export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
   return InstanceLoginAnswer.parse(await send(EndpointName.Auth, AuthCommand.InstanceLogin, login, DEADLINE_MS)).jwt;
+}
+
+export async function requestServiceStep(send: OneShotCall, args: StepArgs): Promise<StepAnswer> {
+  addBuiltinEndpoint(EndpointName.Auth, SERVICE_AUTHORITY_CLUSTER);
+  return StepAnswer.parse(await send(EndpointName.Auth, ServiceCommand.Authority, args, DEADLINE_MS));
 }
 
 const unexpectedResponse = (message: string) =>

@@ -43,6 +43,8 @@ import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertKeepsTraits } from "./traits.ts";
+import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
 
 export async function registerService(
   context: SpaceContext,
@@ -90,7 +92,7 @@ function activationOf(commands: SubmittedContract["commands"]): Pick<Registratio
 }
 
 /** Keeps a crash-looping service from filling the ledger. */
-function enforceRateLimit({ registrations }: SpaceContext, owner: string): void {
+export function enforceRateLimit({ registrations }: SpaceContext, owner: string): void {
   const wait = registrations.wait(owner);
   registrations.take(owner);
   if (wait === 0) return;
@@ -135,6 +137,18 @@ export async function renewService(
   const answer = { registrationRevision: found.revision, instanceId, epoch };
   const { serving } = context;
   if (serving === undefined) return answer;
+  const authority = await readTyped(
+    context.store,
+    context.names.bucket.records,
+    authorityKey(instanceId),
+    AuthorityRow,
+  );
+  if (authority?.value.family !== serving.family) {
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      `instance ${instanceId} was registered under another kind of authority`,
+    );
+  }
   const published = artifactFetcher(context);
   const clusters = await Promise.all(found.spec.clusterDigests.map((digest) => fetchCluster(digest, published)));
   await assertKeepsTraits(context, endpoint, governedBindings(clusters));

@@ -26,18 +26,25 @@ import { readLogin } from "./login.ts";
 import type { BeginRequest, PendingRegistration, OpenRequest, ServingLedgerDeps } from "./types.ts";
 import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow, parseLedgerRow } from "../store.ts";
 
+/** Throws unless the operator has assigned the name to this owner. Returns the revision of the assignment. */
+export async function requireName(
+  { ledger }: ServingLedgerDeps,
+  { endpoint, owner }: Pick<BeginRequest, "endpoint" | "owner">,
+): Promise<number> {
+  const name = await readRow(ledger, "auth", endpointKey.name(endpoint), ServiceNameRow);
+  if (name?.value.owner === owner && name.value.endpoint === endpoint) return name.revision;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `the name ${endpoint} is not assigned to ${owner}`,
+    `ask the operator of the space: cotal endpoint assign ${endpoint} --owner ${owner}`,
+  );
+}
+
 /** Freezes the gate of a new or existing instance. Throws `conflict` if it should be retried. */
 export async function freezeInstanceGate(deps: ServingLedgerDeps, request: BeginRequest): Promise<PendingRegistration> {
-  const name = await readRow(deps.ledger, "auth", endpointKey.name(request.endpoint), ServiceNameRow);
-  if (name?.value.owner !== request.owner || name.value.endpoint !== request.endpoint) {
-    throw notExecuted(
-      ErrorCode.PermissionDenied,
-      `the name ${request.endpoint} is not assigned to ${request.owner}`,
-      `ask the operator of the space: cotal endpoint assign ${request.endpoint} --owner ${request.owner}`,
-    );
-  }
+  const nameRevision = await requireName(deps, request);
   return request.instanceId === undefined
-    ? createInstance(deps, request, name.revision)
+    ? createInstance(deps, request, nameRevision)
     : takeOver(deps, request, request.instanceId);
 }
 

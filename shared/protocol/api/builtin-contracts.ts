@@ -20,6 +20,7 @@ import { ATTACH_CLUSTER } from "../signed/attach-contract.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../signed/delegation-contract.ts";
 import { AUTHORITY_CLUSTER } from "../remote/authority-contract.ts";
 import { POOLS_CLUSTER } from "../pool/commands.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [
@@ -27,10 +28,11 @@ const CLUSTERS = {
     STATE_CLUSTER,
     ANCHOR_CLUSTER,
     TRAIT_CLUSTER,
+    SERVICE_CLUSTER,
     HANDLE_CHECK_CLUSTER,
     POOLS_CLUSTER,
   ],
-  [EndpointName.Auth]: [AUTH_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
+  [EndpointName.Auth]: [AUTH_CLUSTER, SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
   [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],

@@ -20,7 +20,7 @@ export const AUTH_FAMILIES = {
   eplogin: "kept", // An endpoint instance's host and latest credential.
   srcgate: "kept", // The same for a handle.
   servicename: "kept", // Who owns an endpoint name.
-  servicepolicy: "kept", // Reserved by the specification; not written yet.
+  servicepolicy: "kept", // Reserved by the specification; not written.
   stage: "kept", // An operation's inputs, saved for retries.
   actor: "kept", // An actor's grant.
   rungrant: "kept", // A workflow run's grant.

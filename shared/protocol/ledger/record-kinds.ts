@@ -82,6 +82,10 @@ export const RECORD_KINDS = Object.freeze({
   answer: { tokens: ["endpoint", "token", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A trust anchor (`spec`) and its revocation (`status`). The auth service also adds the keys that it certifies. */
   signer: { tokens: ["keyId"], ...permanent, spec: "state-writer", status: "state-writer", reader: "daemon" },
+  /** The services that one owner has proposed. */
+  services: { tokens: ["owner"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** The commands of user-owned services that one lifecycle may call. */
+  servicepolicy: { tokens: ["uid"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The signatures of one governed trait of a command. */
   trait: { tokens: ["endpoint", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A capability handle with its ancestors (`spec`), and its revocation (`status`). */

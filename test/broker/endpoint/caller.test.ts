@@ -36,6 +36,7 @@ import { TRAIT_CLUSTER } from "../../../shared/protocol/signed/trait-contract.ts
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
 import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-contract.ts";
 import { POOLS_CLUSTER } from "../../../shared/protocol/pool/commands.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../../shared/protocol/user-services/contract.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -141,8 +142,15 @@ describe("requests", () => {
     await call("auth", "actor-list", {});
     expect(auth.received[0]?.request.op).toMatchObject(builtinDigests("auth", "actor-list") ?? { none: true });
     await auth.stop();
-    addBuiltinEndpoint("provisioner", ANCHOR_CLUSTER, TRAIT_CLUSTER, HANDLE_CHECK_CLUSTER, POOLS_CLUSTER);
-    addBuiltinEndpoint("auth", DELEGATION_CLUSTER, AUTHORITY_CLUSTER);
+    addBuiltinEndpoint(
+      "provisioner",
+      ANCHOR_CLUSTER,
+      TRAIT_CLUSTER,
+      SERVICE_CLUSTER,
+      HANDLE_CHECK_CLUSTER,
+      POOLS_CLUSTER,
+    );
+    addBuiltinEndpoint("auth", SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

@@ -29,6 +29,7 @@ const COMMANDS = [
   "daemon-enter",
   "serving",
   "instance-login",
+  "service-authority",
   "enrol",
   "chat-open",
   "daemon-credential",

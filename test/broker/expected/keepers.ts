@@ -74,9 +74,16 @@ export function spaceRestorer(who: Who): Expected[] {
         ...pub(...["run", "notice", "migration"].map((kind) => kv("records", `${kind}.workflow.>`))),
         ...pub(...["gate", "stage", "actor"].map((family) => kv("auth", `${family}.>`))),
         ...pub(
-          ...["cp.*.*.spec", "cp.*.*.status", "answer.*.*.*", "signer.*.spec", "signer.*.status", "trait.*.*"].map(
-            (key) => kv("records", key),
-          ),
+          ...[
+            "cp.*.*.spec",
+            "cp.*.*.status",
+            "answer.*.*.*",
+            "signer.*.spec",
+            "signer.*.status",
+            "trait.*.*",
+            "services.*",
+            "servicepolicy.*",
+          ].map((key) => kv("records", key)),
         ),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
         ...pub(

@@ -44,6 +44,7 @@ export function operator(who: Who): Expected[] {
           "anchor-revoke",
           "traits",
           "trait-add",
+          "service",
           "trait-check",
         ),
         ...calls(who, "pools"),

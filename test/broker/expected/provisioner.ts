@@ -31,6 +31,7 @@ const COMMANDS = [
   "handle-check",
   "traits",
   "trait-add",
+  "service",
   "trait-check",
   "anchor-add",
   "anchor-revoke",

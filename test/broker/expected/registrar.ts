@@ -20,7 +20,10 @@ export function registrar(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...callsOf("auth", who, "daemon-enter", "serving", "instance-login")],
+      must: [
+        ...callerMust(who),
+        ...callsOf("auth", who, "daemon-enter", "serving", "instance-login", "service-authority"),
+      ],
       deny: callerDeny(who),
       mustNot: beyondEntering(who),
     },

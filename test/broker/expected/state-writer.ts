@@ -26,6 +26,8 @@ export function stateWriter({ space: s, connId, uid, elsewhere }: Who): Expected
           "signer.*.spec",
           "signer.*.status",
           "trait.*.*",
+          "services.*",
+          "servicepolicy.*",
           "*.record.*.*.spec",
           "*.record.*.*.status",
         ),

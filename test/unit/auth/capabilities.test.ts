@@ -131,7 +131,7 @@ describe("a connect", () => {
       const { uid, credentialId } = await authority.enrol(alice, SIGN_IN);
       return { ...alice, lifecycleUid: uid, credentialId };
     };
-    const rows = ["auth actor", "auth cred", "auth gate", "records lifecycle"];
+    const rows = ["auth actor", "auth cred", "auth gate", "records lifecycle", "records servicepolicy"];
     const words = await actOf(["serve", "spawn"]);
     read.length = 0;
     await authority.check(words);

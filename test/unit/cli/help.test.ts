@@ -17,6 +17,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   handle: "attenuate call issue list redeem revoke show",
   keys: "finish rotate",
   anchor: "add list revoke",
+  service: "allow callers disallow list revoke",
   receipt: "show verify",
   trait: "list release sign",
   limits: "set show",

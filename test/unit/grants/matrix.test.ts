@@ -371,6 +371,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "traits",
           "trait-add",
           "trait-check",
+          "service",
           "pools",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),
@@ -514,7 +515,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.all.com_example_echo.say.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.self.<me>.*",
         "pub cotal.main.ep.one.com_example_echo.stop.owner.u_aaaaaaaaaaaaaaaaaaaaaaaaaa.<me>.*",
-        ...["register", "caller-view", "checkpoint", "record", "anchors", "handle-check", "trait-check"].map(call),
+        ...["register", "caller-view", "checkpoint", "record", "anchors", "handle-check", "trait-check", "service"].map(
+          call,
+        ),
         ...["issue", "redeem", "revoke", "list"].map((verb) => `pub cotal.main.ep.one.auth.handle-${verb}.<me>.*`),
         ...[
           "durable-join",

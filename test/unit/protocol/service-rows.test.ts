@@ -211,6 +211,8 @@ describe("the kinds of records", () => {
       "cp endpoint.token state-writer/state-writer daemon false",
       "answer endpoint.token.id state-writer daemon false",
       "signer keyId state-writer/state-writer daemon false",
+      "services owner state-writer daemon false",
+      "servicepolicy uid state-writer daemon false",
       "trait endpoint.id state-writer daemon false",
       "handle keyId.id ledger/ledger daemon false",
       "delegations id ledger daemon false",

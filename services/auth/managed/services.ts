@@ -1,0 +1,72 @@
+/**
+ * Runs the ledger steps of a user-owned service (§13.1). Only the provisioner may call, and it is trusted to have
+ * checked the owner's approval.
+ */
+import {
+  activateInstance,
+  renewInstance,
+  revokeAuthority,
+  stageInstance,
+} from "../../../shared/ledger/authority/operations.ts";
+import { bindAuthority, readAuthority } from "../../../shared/ledger/authority/records.ts";
+import { requireName } from "../../../shared/ledger/serving/gate.ts";
+import type { ServingLedgerDeps } from "../../../shared/ledger/serving/types.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
+import {
+  SERVICE_AUTHORITY_CLUSTER,
+  type StepAnswer,
+  type StepArgs,
+} from "../../../shared/protocol/user-services/contract.ts";
+import { SERVICE_FAMILY } from "../../../shared/protocol/user-services/rows.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { nowSeconds } from "../../../shared/service/identity.ts";
+import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
+import type { AuthKeys } from "../keys.ts";
+import type { PlaneDeps } from "../plane/dependencies.ts";
+import { servingDeps } from "../plane/serving.ts";
+import { restrictTo } from "./commands.ts";
+import { denied } from "./delegator.ts";
+
+export type StepDeps = ServingLedgerDeps & { readonly sentinel: (login: InstanceLogin) => string };
+
+export function serviceAuthorityHandlers(plane: PlaneDeps, { file, authSigner: signer }: AuthKeys): HandlerTable {
+  const forProvisioner = restrictTo(plane, EndpointName.Provisioner);
+  const deps: StepDeps = {
+    ...servingDeps(plane),
+    sentinel: (login) => instanceSentinel(plane.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }),
+  };
+  return handlersOf(SERVICE_AUTHORITY_CLUSTER, {
+    "service-authority": (args, { caller }) =>
+      forProvisioner(caller, args.instanceId, () =>
+        plane.lifecycleQueue(args.instanceId, () => runServiceStep(deps, args)),
+      ),
+  });
+}
+
+export async function runServiceStep(deps: StepDeps, { step, ...service }: StepArgs): Promise<StepAnswer> {
+  const terms = { ...service, family: SERVICE_FAMILY } as const;
+  switch (step.op) {
+    case "check-name":
+      await requireName(deps, terms);
+      return {};
+    case "stage":
+      await requireName(deps, terms);
+      await bindAuthority(deps, terms);
+      return { staged: await stageInstance(deps, terms, step) };
+    case "activate":
+      await activateInstance(deps, terms, step);
+      return {};
+    case "renew":
+      return { jwt: deps.sentinel(await renewInstance(deps, terms, step.login)) };
+    case "revoke": {
+      // A service that never registered gets its authority now, so that a registration in progress finds it revoked.
+      const { value } = (await readAuthority(deps.ledger, terms.instanceId)) ?? (await bindAuthority(deps, terms));
+      if (value.family !== terms.family || value.owner !== terms.owner) {
+        throw denied(`${terms.instanceId} is not a service of this owner`, "see cotal service list");
+      }
+      await revokeAuthority(deps, terms.instanceId);
+      return {};
+    }
+  }
+}

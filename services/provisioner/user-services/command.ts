@@ -1,0 +1,142 @@
+/**
+ * The `service` command, which any agent may call. It decides who may do what with user-owned services.
+ *
+ * Invariants
+ * 1. A service is looked up under the caller's owner, which comes from the request subject. Only the operator sees all.
+ * 2. Changing a service's callers or revoking it needs the capability `approve`, like approving it.
+ */
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
+import {
+  SERVICE_CLUSTER,
+  type ServiceAnswer,
+  type ServiceArgs,
+  isApproved,
+} from "../../../shared/protocol/user-services/contract.ts";
+import { type Proposal, ProposalsRow } from "../../../shared/protocol/user-services/rows.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { approvalFilter } from "../checkpoints/resume.ts";
+import { callerView } from "../commands/caller-view.ts";
+import type { SpaceContext } from "../context.ts";
+import { allowCaller, allowedCommands, listCallers, removeAllCallers } from "./callers.ts";
+import { assertMayHost, registerApproved, revokeService } from "./instance.ts";
+import { propose } from "./propose.ts";
+import { type ServiceContext, noService, proposalsOf, scanRows, statusOf, withStatuses } from "./store.ts";
+
+export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
+  const { serving } = context;
+  return handlersOf(SERVICE_CLUSTER, {
+    service: async (args, { caller }) => {
+      if (serving?.serviceStep === undefined) {
+        const next = "host the endpoint without the service option";
+        throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
+      }
+      return serviceCommand(
+        { ...context, state, serving: { ...serving, serviceStep: serving.serviceStep } },
+        caller,
+        args,
+      );
+    },
+  });
+}
+
+export async function serviceCommand(
+  context: ServiceContext,
+  caller: Caller,
+  args: ServiceArgs,
+): Promise<ServiceAnswer> {
+  switch (args.op) {
+    case "propose":
+      return { services: [await propose(context, caller, args)] };
+    case "status":
+      return { services: [await statusOf(context, await byId(context, caller, args))] };
+    case "register":
+      return { registration: await registerApproved(context, caller, await byId(context, caller, args), args) };
+    case "view":
+      return view(context, caller, args);
+    case "list":
+      return list(context, caller, args);
+    case "revoke":
+      return revoke(context, await managedBy(context, caller, args), args);
+    case "allow":
+      return { callers: [await allowCaller(context, await managedBy(context, caller, args), args)] };
+    case "callers":
+      await managedBy(context, caller, args);
+      return { callers: await listCallers(context, args.endpoint) };
+  }
+}
+
+/** The operator shares its owner with the daemons, which have no permission to call this command. */
+const isOperator = ({ daemon }: ServiceContext, { principal }: Caller): boolean =>
+  principal.owner === daemon(EndpointName.Provisioner).owner;
+
+async function byId(
+  context: ServiceContext,
+  { principal }: Caller,
+  { instanceId }: Pick<Proposal, "instanceId">,
+): Promise<Proposal> {
+  const found = (await proposalsOf(context, principal.owner)).find((proposal) => proposal.instanceId === instanceId);
+  if (found === undefined) throw noService(instanceId);
+  return found;
+}
+
+/** Returns an endpoint's proposals, or throws if the caller may not manage them. */
+async function managedBy(
+  context: ServiceContext,
+  caller: Caller,
+  { endpoint }: Pick<Proposal, "endpoint">,
+): Promise<Proposal[]> {
+  const visible: Proposal[] = [];
+  if (isOperator(context, caller)) {
+    for await (const { value } of scanRows(context, recordFilter("services"), ProposalsRow))
+      visible.push(...value.proposals);
+  } else {
+    const mayApprove = await approvalFilter(context, { id: dotForm(caller.principal), lifecycleUid: caller.uid });
+    if (!mayApprove(caller.principal)) {
+      const next = "use an actor that has the capability approve";
+      throw notExecuted(ErrorCode.PermissionDenied, "this actor may not manage services", next);
+    }
+    visible.push(...(await proposalsOf(context, caller.principal.owner)));
+  }
+  const found = visible.filter((proposal) => proposal.endpoint === endpoint);
+  if (found.length === 0) throw noService(endpoint);
+  return found;
+}
+
+async function view(context: ServiceContext, host: Caller, args: ServiceArgs<"view">): Promise<ServiceAnswer> {
+  const proposal = await byId(context, host, args);
+  await assertMayHost(context, host, proposal);
+  const [{ endpoint }, { caller }] = [proposal, args];
+  const [granted, commands] = await Promise.all([
+    callerView(context, host, { endpoint, caller }),
+    allowedCommands(context, endpoint, caller.uid),
+  ]);
+  return { view: { ...granted, commands } };
+}
+
+/** The operator gets one owner's services per page. */
+async function list(context: ServiceContext, caller: Caller, { cursor }: ServiceArgs<"list">): Promise<ServiceAnswer> {
+  const statuses = (proposals: Proposal[]) => Promise.all(proposals.map((proposal) => statusOf(context, proposal)));
+  if (!isOperator(context, caller))
+    return { services: await statuses(await proposalsOf(context, caller.principal.owner)) };
+  const { done, value: row } = await scanRows(context, recordFilter("services"), ProposalsRow, cursor).next();
+  return done === true ? {} : { services: await statuses(row.value.proposals), cursor: row.revision + 1 };
+}
+
+async function revoke(
+  context: ServiceContext,
+  proposals: readonly Proposal[],
+  { endpoint, name }: ServiceArgs<"revoke">,
+): Promise<ServiceAnswer> {
+  const chosen = proposals.filter((proposal) => proposal.name === (name ?? proposal.name));
+  if (chosen.length === 0) throw noService(`${endpoint} with the name ${name}`);
+  const others = await withStatuses(
+    context,
+    proposals.filter((proposal) => !chosen.includes(proposal)),
+  );
+  // Remove the callers first, because the auth service finishes an interrupted revocation and would leave them.
+  if (!others.some(({ status }) => isApproved(status))) await removeAllCallers(context, endpoint);
+  return { services: await Promise.all(chosen.map((proposal) => revokeService(context, proposal))) };
+}

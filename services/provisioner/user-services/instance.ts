@@ -1,0 +1,85 @@
+/** Registers, renews and revokes the instance of an approved service (§13.1). Each can be repeated after a crash. */
+import { z } from "zod";
+import type { RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import {
+  type ServiceArgs,
+  type ServiceStatus,
+  StagedInstance,
+  isApproved,
+} from "../../../shared/protocol/user-services/contract.ts";
+import { type Proposal, SERVICE_FAMILY } from "../../../shared/protocol/user-services/rows.ts";
+import type { Serving } from "../context.ts";
+import { writeStatus } from "../service-records.ts";
+import { registerService, renewService } from "../serving/service.ts";
+import { hasContract } from "./propose.ts";
+import { type ServiceContext, isSameInstance, proposalsOf, readRow, runStep, statusOf, withdraw } from "./store.ts";
+
+const denied = (message: string) =>
+  notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");
+
+export async function assertMayHost(context: ServiceContext, { uid }: Caller, proposal: Proposal): Promise<void> {
+  if (proposal.host.uid !== uid) throw denied(`${proposal.endpoint} was proposed by another actor`);
+  const status = await statusOf(context, proposal);
+  if (!isApproved(status)) throw denied(`the service ${proposal.endpoint} is ${status.state}`);
+}
+
+export async function registerApproved(
+  context: ServiceContext,
+  caller: Caller,
+  proposal: Proposal,
+  { request }: ServiceArgs<"register">,
+): Promise<RegisterAnswer> {
+  await assertMayHost(context, caller, proposal);
+  const { endpoint, instanceId } = proposal;
+  const approved = { ...context, serving: throughAuthority(context, proposal, request.userKey) };
+  if ("epoch" in request) return renewService(approved, caller, { ...request, endpoint, instanceId });
+  if (request.endpoint !== endpoint || !hasContract(proposal, request.clusterDigests)) {
+    throw denied("this is not the contract that was approved");
+  }
+  return registerService(approved, caller, request);
+}
+
+/** Replaces the ledger steps of an ordinary registration with those of the service's instance authority. */
+function throughAuthority(context: ServiceContext, proposal: Proposal, userKey: string): Serving {
+  return {
+    ...context.serving,
+    family: SERVICE_FAMILY,
+    recordLogin: async (login) => z.string().parse((await runStep(context, proposal, { op: "renew", login })).jwt),
+    ledger: {
+      ...context.serving.ledger,
+      begin: async () => {
+        await revokePredecessors(context, proposal);
+        return StagedInstance.parse((await runStep(context, proposal, { op: "stage", userKey })).staged);
+      },
+      open: async ({ epoch, registrationRevision }) => {
+        await runStep(context, proposal, { op: "activate", userKey, epoch, registrationRevision });
+      },
+      // The step `renew` has already recorded the credential.
+      enter: () => Promise.resolve(),
+    },
+  };
+}
+
+/** An earlier contract or host of the same instance name keeps serving until its successor registers. */
+async function revokePredecessors(context: ServiceContext, successor: Proposal): Promise<void> {
+  const proposals = await proposalsOf(context, successor.host.owner);
+  const position = proposals.findIndex(({ instanceId }) => instanceId === successor.instanceId);
+  const earlier = proposals.filter((proposal, index) => index < position && isSameInstance(successor, proposal));
+  await Promise.all(earlier.map((proposal) => revokeService(context, proposal)));
+}
+
+/** Withdraws a proposal or revokes its approval. Throws until the instance is confirmed disconnected. */
+export async function revokeService(context: ServiceContext, proposal: Proposal): Promise<ServiceStatus> {
+  // Settle the checkpoint first, so that no approval can follow the read below.
+  await withdraw(context, proposal);
+  const status = await statusOf(context, proposal);
+  if (isApproved(status) || status.state === "revoking") await runStep(context, proposal, { op: "revoke" });
+  // The instance cannot report this any more, and a scatter would wait for it.
+  const reported = (await readRow(context, recordKey("svc", proposal, "status"), RegistrationStatus))?.value;
+  if (reported && reported.state !== "stopped") await writeStatus(context, proposal, { ...reported, state: "stopped" });
+  return statusOf(context, proposal);
+}

@@ -1,0 +1,127 @@
+/**
+ * Reads user-owned services.
+ *
+ * Invariant: a service's state is not stored. It follows from the proposal's checkpoint and, from its first
+ * registration or revocation on, from its instance authority. No crash can therefore leave it out of date.
+ */
+import type { z } from "zod";
+import { allRows } from "../../../shared/broker/storage/rows.ts";
+import { type TypedRow, readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { approvalId } from "../../../shared/client/checkpoints/approvals.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import type { AuthorityStep, ServiceStatus, StepAnswer } from "../../../shared/protocol/user-services/contract.ts";
+import { type Proposal, ProposalsRow } from "../../../shared/protocol/user-services/rows.ts";
+import {
+  type CheckpointStore,
+  type StoredCheckpoint,
+  createCheckpoint,
+  findCheckpoint,
+  presentCheckpoint,
+  settle,
+} from "../checkpoints/store.ts";
+import { arm, disarm } from "../checkpoints/timers.ts";
+import type { WaitingList } from "../checkpoints/waiting.ts";
+import type { Serving, SpaceContext } from "../context.ts";
+
+export type ServiceContext = SpaceContext & {
+  readonly serving: Required<Pick<Serving, "serviceStep">>;
+  /** Uses the connection with the `state-writer` profile. */
+  readonly state: CheckpointStore & { readonly waiting: WaitingList };
+};
+
+export const readRow = <T>(
+  { store, names }: ServiceContext,
+  key: string,
+  schema: z.ZodType<T>,
+): Promise<TypedRow<T> | undefined> => readTyped(store, names.bucket.records, key, schema);
+
+/** Skips damaged rows, so that one owner's cannot block the others. */
+export async function* scanRows<T>(
+  { store, names }: ServiceContext,
+  filter: string,
+  schema: z.ZodType<T>,
+  cursor = 1,
+): AsyncGenerator<TypedRow<T>> {
+  for await (const { data, seq } of allRows(store, names.bucket.records, { filter, cursor, limit: 8, via: "leader" })) {
+    const value = schema.safeParse(parseJson(data)).data;
+    if (value !== undefined) yield { value, revision: seq };
+  }
+}
+
+export const proposalsOf = async (context: ServiceContext, owner: string): Promise<Proposal[]> =>
+  (await readRow(context, recordKey("services", { owner }), ProposalsRow))?.value.proposals ?? [];
+
+/** Another owner's service gets the same error as one that does not exist. */
+export const noService = (what: string) =>
+  notExecuted(ErrorCode.NotFound, `you have no service ${what}`, "see cotal service list");
+
+export const isSameInstance = (a: Pick<Proposal, "endpoint" | "name">, b: Proposal): boolean =>
+  a.endpoint === b.endpoint && a.name === b.name;
+
+export function runStep(
+  { serving }: ServiceContext,
+  { host: { owner }, endpoint, name, instanceId }: Pick<Proposal, "host" | "endpoint" | "name" | "instanceId">,
+  step: AuthorityStep,
+): Promise<StepAnswer> {
+  return serving.serviceStep({ owner, endpoint, name, instanceId, step });
+}
+
+/** Creates the checkpoint on first use. It belongs to the provisioner, so that no endpoint can answer or forge it. */
+async function checkpointOf({ state }: ServiceContext, proposal: Proposal): Promise<StoredCheckpoint> {
+  const { instanceId, endpoint, name, host, commands, clusterDigests, createdAt, deadline } = proposal;
+  const ref = { endpoint: EndpointName.Provisioner, token: instanceId };
+  const found = await findCheckpoint(state, ref);
+  if (found !== undefined) return found;
+  const approval = {
+    prompt: `Let ${host.actor} serve ${endpoint}?`,
+    owner: host.owner,
+    source: "service proposal",
+    details: { endpoint, name, commands: commands.map(({ command }) => command), clusterDigests },
+  };
+  const created = await createCheckpoint(state, { v: 1, ...ref, instanceId, epoch: 1, createdAt, deadline, approval });
+  await arm(state, created);
+  return created;
+}
+
+/** Does nothing if the proposal has been answered. */
+export async function withdraw(context: ServiceContext, proposal: Proposal): Promise<void> {
+  const checkpoint = await checkpointOf(context, proposal);
+  if (checkpoint.status.state !== "waiting") return;
+  const cancelled = await settle(context.state, checkpoint, { outcome: "cancelled" });
+  if (cancelled !== undefined) await disarm(context.state, cancelled);
+}
+
+const STATE_OF_CHECKPOINT = {
+  waiting: "proposed",
+  resumed: "approved",
+  denied: "denied",
+  expired: "expired",
+  cancelled: "withdrawn",
+} as const;
+
+export async function statusOf(context: ServiceContext, proposal: Proposal): Promise<ServiceStatus> {
+  const { endpoint, name, instanceId } = proposal;
+  const commands = proposal.commands.map(({ command }) => command);
+  const service = { endpoint, name, instanceId, host: dotForm(proposal.host), commands };
+  const authority = (await readRow(context, authorityKey(instanceId), AuthorityRow))?.value;
+  if (authority === undefined) {
+    const checkpoint = await presentCheckpoint(context.state, await checkpointOf(context, proposal));
+    const approval = checkpoint.state === "waiting" ? approvalId(checkpoint) : undefined;
+    return { ...service, state: STATE_OF_CHECKPOINT[checkpoint.state], approval, note: checkpoint.answer?.note };
+  }
+  if (authority.state !== "active") return { ...service, state: authority.state };
+  const reported = (await readRow(context, recordKey("svc", proposal, "status"), RegistrationStatus))?.value.state;
+  return { ...service, state: reported === "ready" || reported === "stopped" ? reported : "approved" };
+}
+
+export const withStatuses = (
+  context: ServiceContext,
+  proposals: readonly Proposal[],
+): Promise<{ proposal: Proposal; status: ServiceStatus }[]> =>
+  Promise.all(proposals.map(async (proposal) => ({ proposal, status: await statusOf(context, proposal) })));
