@@ -47,7 +47,7 @@ export async function* scanRows<T>(
   filter: string,
   schema: z.ZodType<T>,
   cursor = 1,
-): AsyncGenerator<TypedRow<T>> {
+): AsyncGenerator<TypedRow<T>, void> {
   for await (const { data, seq } of allRows(store, names.bucket.records, { filter, cursor, limit: 8, via: "leader" })) {
     const value = schema.safeParse(parseJson(data)).data;
     if (value !== undefined) yield { value, revision: seq };

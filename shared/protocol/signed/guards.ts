@@ -73,7 +73,8 @@ export function applyLimits(args: unknown, limits: ArgumentLimits): unknown {
   const limited = Object.entries(limits).map(([name, limit]): [string, unknown] => {
     const value = fields[name];
     if ("max" in limit && typeof value === "number") return [name, Math.min(value, limit.max)];
-    const items = "only" in limit && Array.isArray(value) ? value.filter((item) => limit.only.includes(item)) : [];
+    const allowed = new Set<unknown>("only" in limit ? limit.only : []);
+    const items: unknown[] = Array.isArray(value) ? value.filter((item) => allowed.has(item)) : [];
     // Handlers often take an empty or missing list to mean everything.
     if (items.length > 0) return [name, items];
     const message = `the guard limits args.${name} to ${JSON.stringify(limit)}, which this request cannot meet`;

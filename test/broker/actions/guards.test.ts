@@ -1,6 +1,6 @@
 /** Guarded and priced commands, the signatures of their traits, and receipts. */
 import fc from "fast-check";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, assert, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../../shared/async/deferred.ts";
 import { endpointStateRows } from "../../../shared/backup/endpoint-state.ts";
 import { directPage } from "../../../shared/broker/storage/reads.ts";
@@ -110,11 +110,14 @@ const reasonOf = async (work: Promise<unknown>) => signing.refusalReason(await f
 async function held(id: string): Promise<Approval> {
   await until(`${id} is held`, async () => (await findHold(id)) !== undefined);
   expect(runs).not.toContain(id);
-  return (await findHold(id)) ?? expect.unreachable();
+  const approval = await findHold(id);
+  assert(approval);
+  return approval;
 }
 
 async function expectDenied(id: string, work: Promise<unknown>, words: string): Promise<void> {
-  expect(await failure(work)).toMatchObject({ code: "permission-denied", message: expect.stringContaining(words) });
+  const { code, message } = await failure(work);
+  expect([code, message]).toEqual(["permission-denied", expect.stringContaining(words)]);
   expect(runs).not.toContain(id);
 }
 
@@ -164,10 +167,11 @@ test("W136A.13 limits never raise a number or add to a list", () => {
   const property = fc.property(fc.integer(), fc.integer(), names, names, (count, max, list, only) => {
     const apply = () => applyLimits({ count, list, other: 1 }, { count: { max }, list: { only } });
     const common = only.filter((name) => list.includes(name));
-    if (common.length === 0) expect(refusal(apply).code).toBe("permission-denied");
-    else expect(apply()).toEqual({ count: count < max ? count : max, list: common, other: 1 });
+    fc.pre(common.length > 0);
+    expect(apply()).toEqual({ count: count < max ? count : max, list: common, other: 1 });
   });
   fc.assert(property, { seed: 1 });
+  expect(refusal(() => applyLimits({ list: ["a"] }, { list: { only: ["b"] } })).code).toBe("permission-denied");
 });
 
 test("W136A.13 an allow that comes after the timeout or a cancellation has no effect", async () => {

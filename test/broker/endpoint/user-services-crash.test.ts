@@ -165,11 +165,11 @@ test.each(["revoked", "taken over"])(
       await steps.propose(openDaemons());
       await steps.approve(openDaemons());
       hasCrashed = at === 0 || (await crashes(steps.register, at));
-      if (ending === "revoked") await steps.revoke(openDaemons()).then(expectRevoked);
-      else {
-        const { publicKey } = newKey("user");
-        expect((await steps.register(openDaemons(), publicKey)).registration?.credential?.jwt).toBe(publicKey);
-      }
+      const { publicKey } = newKey("user");
+      const successor = ending === "taken over" ? await steps.register(openDaemons(), publicKey) : undefined;
+      expect(successor?.registration?.credential?.jwt).toBe(successor && publicKey);
+      await steps.revoke(openDaemons());
+      await expectRevoked();
     }
   },
   180_000,

@@ -246,16 +246,21 @@ test("W131S.11 one owner cannot use up a caller's permissions or prevent its log
   expect(await codeOf((await open("ben", "busy")).call(endpoint, names[0] ?? "", undefined))).toBe(DENIED);
 });
 
-test.each(["service", "host"])("W131S.03 W131S.17 W131S.31 revoking the %s disconnects it for good", async (what) => {
-  const [endpoint, session] = [await assigned(what), await open("ann", `revoked_${what}`)];
-  const { logIn, register, renewal } = await registered(session, endpoint);
+test("W131S.17 W131S.31 concurrent revocations disconnect a service for good", async () => {
+  const endpoint = await assigned("revoked");
+  const { logIn, register, renewal } = await registered(ann, endpoint);
   const { closed } = await logIn();
-  if (what === "host") await callAuth("actor-revoke", session.me.principal);
-  else {
-    const results = await Promise.all([sdk.servicesOf(ann).revoke(endpoint), operator.revoke(endpoint)]);
-    expect(results.flat()).toMatchObject([{ state: "revoked" }, { state: "revoked" }]);
-    expect(await codeOf(register(renewal))).toBe(DENIED);
-  }
+  const results = await Promise.all([sdk.servicesOf(ann).revoke(endpoint), operator.revoke(endpoint)]);
+  expect(results.flat()).toMatchObject([{ state: "revoked" }, { state: "revoked" }]);
+  await closed;
+  expect([await codeOf(register(renewal)), await codeOf(logIn())]).toEqual([DENIED, "unauthenticated"]);
+});
+
+test("W131S.03 revoking the hosting actor disconnects its service", async () => {
+  const session = await open("ann", "leaver");
+  const { logIn } = await registered(session, await assigned("abandoned"));
+  const { closed } = await logIn();
+  await callAuth("actor-revoke", session.me.principal);
   await closed;
   expect(await codeOf(logIn())).toBe("unauthenticated");
 });
