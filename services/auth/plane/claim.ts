@@ -13,6 +13,7 @@
  *    closed, the row stays held. A failed release is retried.
  * 4. The claim is held from the moment the row is written, but reported only once the holder's tasks have started. A
  *    repeated failure to start them is reported once.
+ * 5. A holder whose scans keep failing releases the claim, and competes again only after a standby has had its turn.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { pollInterval } from "../../../shared/async/timings.ts";
@@ -75,7 +76,11 @@ export type Claim = {
   readonly stop: () => Promise<void>;
 };
 
+/** Ends a claim that another process may be better able to serve. */
+export class ScansFailingError extends Error {}
+
 const RETRY_MS = pollInterval(2000);
+const HANDOVER_POLLS = 3;
 
 /** Acquires the plane whenever it is free, until stopped. */
 export function maintainClaim(deps: ClaimDeps): Claim {
@@ -103,13 +108,16 @@ export function maintainClaim(deps: ClaimDeps): Claim {
   };
   const run = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
+      let polls = 1;
       try {
         if (pendingRelease !== undefined) await releaseClaim(pendingRelease);
-        if (await claimOnce(deps, { report, setHeld, releaseClaim }, stopping.signal)) continue;
+        const end = await claimOnce(deps, { report, setHeld, releaseClaim }, stopping.signal);
+        if (end?.kind === "let-go") continue;
+        if (end?.kind === "lost" && end.cause instanceof ScansFailingError) polls = HANDOVER_POLLS;
       } catch (cause) {
         report({ kind: "failed", cause });
       }
-      await pause(deps.retryMs ?? RETRY_MS, stopping.signal);
+      await pause(polls * (deps.retryMs ?? RETRY_MS), stopping.signal);
     }
   };
   const ended = run();
@@ -135,23 +143,23 @@ type ClaimCallbacks = {
   readonly releaseClaim: (taken: Row<PlaneRow>) => Promise<void>;
 };
 
-/** Tries to acquire the claim and holds it until it ends. Returns true if the next attempt should start immediately. */
+/** Tries to acquire the claim and holds it until it ends. Returns how it ended, if it was acquired. */
 async function claimOnce(
   deps: ClaimDeps,
   { report, setHeld, releaseClaim }: ClaimCallbacks,
   stopping: AbortSignal,
-): Promise<boolean> {
+): Promise<ClaimState | undefined> {
   const found = await readRow(deps.ledger, "auth", actorKey.plane, PlaneRow);
   const obstacle = await checkCurrentHolder(deps, found?.value);
   if (obstacle !== undefined) report(obstacle);
-  if (obstacle !== undefined || stopping.aborted) return false;
+  if (obstacle !== undefined || stopping.aborted) return undefined;
   const connections = await deps.openConnections();
   let claimRow: Row<PlaneRow> | undefined;
   try {
     claimRow = await acquire(deps, found, connections);
     if (claimRow === undefined) {
       report({ kind: "outrun" });
-      return false;
+      return undefined;
     }
     setHeld(true);
     connections.begin(claimRow);
@@ -163,7 +171,7 @@ async function claimOnce(
     );
     report(finalState);
     await tasks.stop();
-    return finalState.kind === "let-go";
+    return finalState;
   } finally {
     // Also runs if the tasks failed to start or stop.
     setHeld(false);

@@ -7,6 +7,8 @@
  * 2. The claim row is reread before and after each scan, and before every plane operation. If it has changed, the scan
  *    result is discarded and the plane is lost.
  * 3. Neither reconnects. A failure of one ends both.
+ * 4. Repeated scan failures end both, so that a standby can take over. A corrupt row is not such a failure, because
+ *    every process would read the same row.
  */
 import { deferred } from "../../../shared/async/deferred.ts";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
@@ -16,7 +18,7 @@ import type { LedgerStore, Row, ScannedBucket } from "../../../shared/ledger/sto
 import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
 import { type ScannedStore, scannedStream, scannerConsumer } from "../../../shared/protocol/base/names.ts";
 import type { ConnectionTuple, PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import type { ClaimConnections } from "./claim.ts";
+import { type ClaimConnections, ScansFailingError } from "./claim.ts";
 import { tupleOf } from "./liveness.ts";
 
 export type ScannerConnection = {
@@ -38,6 +40,8 @@ export type Scanners = ClaimConnections & {
   /** Checks with a leader read that the claim row is unchanged, and gives up the plane if it is not. */
   readonly verifyClaim: () => Promise<boolean>;
 };
+
+const MAX_FAILED_SCANS = 3;
 
 export async function openScanners({ space, open, readPlane }: ScannersDeps): Promise<Scanners> {
   const ledger = await open("ledger");
@@ -103,12 +107,40 @@ export async function openScanners({ space, open, readPlane }: ScannersDeps): Pr
       await close();
     },
     verifyClaim,
-    scan: async (request, pick) => {
+    scan: watchFailures(fail, async (request, pick) => {
       await assertClaim();
       const found = await scan(request, pick);
       await assertClaim();
       return found;
-    },
+    }),
+  };
+}
+
+/** Calls `giveUp` after consecutive failures on one bucket. Overlapping scans count once, as one outage fails them all. */
+function watchFailures(giveUp: (cause: Error) => void, scan: LedgerStore["scan"]): LedgerStore["scan"] {
+  const failures: Record<ScannedBucket, number> = { auth: 0, records: 0 };
+  return async (request, pick) => {
+    const { bucket } = request;
+    const failuresBefore = failures[bucket];
+    let rowWasRejected = false;
+    try {
+      const found = await scan(request, (key, row) => {
+        try {
+          return pick(key, row);
+        } catch (error) {
+          rowWasRejected = true;
+          throw error;
+        }
+      });
+      failures[bucket] = 0;
+      return found;
+    } catch (cause) {
+      if (!rowWasRejected && failures[bucket] === failuresBefore) failures[bucket] += 1;
+      if (failures[bucket] >= MAX_FAILED_SCANS) {
+        giveUp(new ScansFailingError(`${MAX_FAILED_SCANS} ledger scans in a row failed`, { cause }));
+      }
+      throw cause;
+    }
   };
 }
 

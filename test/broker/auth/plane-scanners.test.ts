@@ -18,10 +18,11 @@ import { generateLifecycleUid } from "../../../shared/protocol/base/principals.t
 import { type ConnectionTuple, PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { eventually } from "../../support/cli.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
-import { type OpenPlane, openPlane } from "../../support/open-plane.ts";
+import { type OpenPlane, openPlane, beginPlane } from "../../support/open-plane.ts";
 import { EVERYTHING, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { jetstreamManager } from "@nats-io/jetstream";
 
 const STREAM = "KV_cotal_auth_main";
 const NAME = "scan_main-ledger";
@@ -207,6 +208,31 @@ describe("the plane's claim", () => {
     await rig.plane.close();
   }, 90_000);
 
+  test("a plane whose scans fail hands over to the standby, which finishes its work", async () => {
+    const rig = await held();
+    const standby = await beginPlane(space);
+    try {
+      const p = { owner: OWNER, actor: "handed_over" };
+      const { uid } = await rig.plane.authority.enrol(p, SIGN_IN);
+      // With the stream at its consumer limit, scans fail although every connection stays open.
+      const { streams, consumers: api } = await jetstreamManager(nc);
+      await api.add(STREAM, { durable_name: "occupant", ack_policy: "explicit" });
+      const { config } = await streams.info(STREAM);
+      const full = { ...config, max_consumers: 1 };
+      await streams.update(STREAM, full);
+      for (let scans = 0; scans < 3 && rig.plane.holdsPlane(); scans += 1) {
+        await failure(rig.plane.authority.retire(p, uid));
+      }
+      await expectLost(rig);
+      await streams.update(STREAM, config);
+      await api.delete(STREAM, "occupant");
+      await expect.poll(standby.holdsPlane, { timeout: 30_000 }).toBe(true);
+      expect(await standby.authority.retire(p, uid)).toEqual({ opId: `retire-${uid}` });
+    } finally {
+      await Promise.all([rig.plane.close(), standby.close()]);
+    }
+  }, 90_000);
+
   test("PI.01 the plane rechecks its claim before each exclusive operation", async () => {
     const rig = await held();
     const { authority } = rig.plane;
@@ -267,6 +293,23 @@ describe("the scanner pair", () => {
     revisions.unshift(7, 7);
     expect(await failure(next.scan(asked, (key) => key))).toMatchObject({ code: "unavailable" });
     await next.close();
+  }, 30_000);
+
+  test("a corrupt row, or one outage during many scans, does not end the claim", async () => {
+    const asked = await family(1);
+    let isDown = false;
+    const { scanners } = await both(() => (isDown ? Promise.reject(new Error("down")) : Promise.resolve(row(1))));
+    scanners.begin(row(1));
+    for (let round = 0; round < 3; round += 1) {
+      await expect(scanners.scan(asked, (): unknown => JSON.parse("corrupt"))).rejects.toBeDefined();
+    }
+    for (let round = 0; round < 3; round += 1) {
+      isDown = true;
+      await Promise.allSettled([1, 2, 3].map(() => scanners.scan(asked, (key) => key)));
+      isDown = false;
+      expect(await scanners.scan(asked, (key) => key)).toHaveLength(1);
+    }
+    await scanners.close();
   }, 30_000);
 
   test("PI.02 closing either closes both", async () => {
