@@ -18,7 +18,7 @@ import { badRequest } from "../../shared/protocol/base/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../shared/protocol/base/grammar.ts";
 import { parseJson } from "../../shared/protocol/base/json.ts";
 import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
-import { endpointKey } from "../../shared/protocol/ledger/endpoint-rows.ts";
+import { endpointKey, type EndpointCredentialRow } from "../../shared/protocol/ledger/endpoint-rows.ts";
 import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { daemonCalls, oneShotCalls } from "../../shared/service/calls.ts";
 import { evictViaDelivery } from "../../shared/service/evictions.ts";
@@ -29,6 +29,9 @@ import { staticOwner } from "../../shared/trust/owner.ts";
 import type { Authority, Serving } from "./context.ts";
 import type { ProvisionerKeys } from "./keys.ts";
 import { remoteServingLedger, requestCalloutJwt, requestServiceStep } from "./serving/remote-ledger.ts";
+import { type LedgerStore, readRow } from "../../shared/ledger/store.ts";
+import { recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
+import { RegistrationStatus } from "../../shared/protocol/ledger/service-rows.ts";
 
 type LedgerAccess = {
   readonly ledger: DaemonLedger;
@@ -91,7 +94,11 @@ export async function directAccess(
         ledger,
         space,
         accountKey: keys.file.front,
-        barrier: expiryBarrier({ evictAndVerify: evictViaDelivery(() => call, scan), now: Date.now }),
+        barrier: expiryBarrier({
+          evictAndVerify: evictViaDelivery(() => call, scan),
+          hasStopped: (credential) => hasStopped(ledger, credential),
+          now: Date.now,
+        }),
         gatePage: (cursor) => gatePage(nc, auth, cursor),
         now: Date.now,
         random: randomBytes,
@@ -100,6 +107,16 @@ export async function directAccess(
     recordLogin: (login) => recordLogin(ledger, login, "direct").then(() => undefined),
     ownerOf: (text) => staticOwner(keys.ownerSecret, text),
   };
+}
+
+/** Only the instance's own credential can report a status for its epoch. */
+async function hasStopped(
+  ledger: LedgerStore,
+  { endpoint, lifecycleUid: instanceId, processEpoch }: EndpointCredentialRow,
+): Promise<boolean> {
+  const key = recordKey("svc", { endpoint, instanceId }, "status");
+  const status = await readRow(ledger, "records", key, RegistrationStatus);
+  return status?.value.epoch === processEpoch && status.value.state === "stopped";
 }
 
 async function gatePage(nc: NatsConnection, bucket: string, cursor: number | undefined): Promise<GatePage> {

@@ -3,16 +3,19 @@
  *
  * The auth callout rejects a revoked credential at once, so the barrier only has to close its connections. A JWT that
  * the broker accepts directly, as in a static space, cannot be revoked by any daemon. The barrier throws until it has
- * expired. A new instance can register without waiting.
+ * expired, unless its holder reported a clean stop. A new instance can register without waiting.
  */
 import { CotalError, ErrorCode, Outcome, RETRY_AFTER } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../protocol/base/principals.ts";
 import type { PrincipalConnections } from "../../broker/cluster/principal-connections.ts";
 import { directExpiry } from "./login.ts";
 import type { ServingLedgerDeps } from "./types.ts";
+import type { EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.ts";
 
 export type BarrierDeps = {
   readonly evictAndVerify: (who: Principal) => Promise<PrincipalConnections>;
+  /** Whether the process with this credential reported that it has stopped. Its key existed only in its memory. */
+  readonly hasStopped?: (credential: EndpointCredentialRow) => Promise<boolean>;
   /** Epoch milliseconds. */
   readonly now: () => number;
 };
@@ -23,7 +26,7 @@ const CLOCK_SKEW_MS = 5_000;
 /** Servers disconnect a client shortly after its credential expires. */
 const DISCONNECT_RETRY_MS = 1_000;
 
-export function expiryBarrier({ evictAndVerify, now }: BarrierDeps): ServingLedgerDeps["barrier"] {
+export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps): ServingLedgerDeps["barrier"] {
   return async (holder, revoked, login) => {
     if (revoked.some(({ exp }) => exp === 0)) {
       throw new CotalError(ErrorCode.FailedPrecondition, "the predecessor has a credential that never expires", {
@@ -32,7 +35,9 @@ export function expiryBarrier({ evictAndVerify, now }: BarrierDeps): ServingLedg
       });
     }
     const expiresAt = Math.max(0, ...revoked.map((row) => directExpiry(row, login) * 1000)) + CLOCK_SKEW_MS;
-    if (revoked.length > 0 && expiresAt > now()) {
+    // Earlier epochs passed this barrier before the latest one began.
+    const latest = revoked.toSorted((a, b) => a.processEpoch - b.processEpoch).at(-1);
+    if (latest !== undefined && expiresAt > now() && (await hasStopped?.(latest)) !== true) {
       throw new CotalError(
         ErrorCode.FailedPrecondition,
         `the predecessor's credential can be used until ${new Date(expiresAt).toISOString()}`,

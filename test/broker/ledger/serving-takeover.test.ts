@@ -22,12 +22,13 @@ import type { Minted, TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 import { hostEndpoint } from "../../../shared/endpoint/index.ts";
 import { manyCommands } from "../../support/signed-in-hosts.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
 
 const contract = compileContract([CLOCK], createValidators());
-const bucket = spaceNames("main").bucket.auth;
+const buckets = spaceNames("main").bucket;
 
 let world: DeliveryWorld;
 let space: TestSpace;
@@ -82,7 +83,7 @@ async function stubborn(): Promise<Stubborn> {
   return { ...answer, userKey: user.publicKey, nc, heard };
 }
 
-async function rowAt(key: string): Promise<unknown> {
+async function rowAt(key: string, bucket: string = buckets.auth): Promise<unknown> {
   const row = await leaderLast(await space.store(), bucketStream(bucket), kvKey(bucket, key));
   return row === undefined ? undefined : JSON.parse(new TextDecoder().decode(row.data));
 }
@@ -116,6 +117,21 @@ test("W131.07 W131L.08 W132.12 a predecessor can neither receive nor reply once 
     expect(seen?.found).toBeLessThan(2);
     return seen?.state === "live" || `it is ${seen?.state}`;
   });
+});
+
+test("after a clean stop, the successor does not wait for the credential to expire", async () => {
+  const options = { servers: [space.url], credentials: { kind: "static", text: service.text } } as const;
+  const hosted = { ...manyCommands(1), endpoint: "com.example.restarted" };
+  await space.call("endpoint-assign", { endpoint: hosted.endpoint, owner: "acme" });
+  const { instanceId, drain } = await hostEndpoint(options, hosted);
+  await drain();
+  const status = recordKey("svc", { endpoint: hosted.endpoint, instanceId }, "status");
+  await expect.poll(() => rowAt(status, buckets.records), { timeout: 30_000 }).toMatchObject({ state: "stopped" });
+  const waits: string[] = [];
+  const host = await hostEndpoint(options, { ...hosted, instanceId, onTrouble: ({ message }) => waits.push(message) });
+  onTestFinished(() => host.drain());
+  expect(host.epoch).toBe(2);
+  expect(waits.join()).not.toContain("can be used until");
 });
 
 test("a static credential serves the maximum of 192 commands", async () => {
