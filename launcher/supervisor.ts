@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A failed first start is reported to the caller and not retried.
- * 2. Each exit and restart emits one event. The backoff resets only after a minimum uptime.
+ * 2. Each exit and restart emits one event. The delay grows only while the child fails to become ready.
  * 3. Nothing starts after `stop`.
  */
 import { toCotalError } from "../shared/protocol/base/errors.ts";
@@ -30,12 +30,12 @@ export type SupervisorOptions = {
   readonly changed: () => void;
 };
 
-const BASE_WAIT_MS = 200;
+const BASE_WAIT_MS = 300;
 const CAP_WAIT_MS = 15_000;
 
 export function supervise(options: SupervisorOptions): Supervised {
   const { name, launch, report, changed } = options;
-  const backoff = createBackoff({ baseMs: BASE_WAIT_MS, capMs: CAP_WAIT_MS });
+  const backoff = createBackoff({ baseMs: BASE_WAIT_MS, capMs: CAP_WAIT_MS, jitter: 0.5, minUptimeMs: 0 });
   let current: Child | undefined;
   let restarts = 0;
   let stopped = false;

@@ -7,7 +7,7 @@
  * folders SPACE...   before a restore: create only the empty key folders
  * --root DIR         the parent of the volumes below (default: /)
  *
- * /state                   operator and identity keys; no daemon mounts it
+ * /state                   operator and identity keys; of the long-running containers, only the renewer mounts it
  * /broker/trust            included by the broker; its only secret is a cluster's route password
  * /keys/<daemon>/<space>   one volume per daemon, which sees it read-only as /keys/<space>
  * /desk                    the operator's state directory: credential, sentinel, exchange address and access secret

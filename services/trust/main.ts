@@ -1,6 +1,6 @@
 /**
- * The trust program: a short-lived process, and the only one that reads the operator and system-account keys. It is run
- * by the CLI, the launcher and the container initialiser. Every command takes `--state DIR`.
+ * The trust program: a short-lived process, and the only one that reads the operator key. It is run by
+ * the CLI, the launcher and the container initialiser. Every command takes `--state DIR`.
  *
  * ```
  * init             --host H --port N [--monitor N] [--open]   create the operator and the broker's configuration

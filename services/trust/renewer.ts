@@ -29,7 +29,7 @@ async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
   return { kind: "done" };
 }
 
-await runDaemon({
+void runDaemon({
   name: "renewer",
   config,
   start: ({ values, supervise }) => {

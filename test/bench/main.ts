@@ -17,6 +17,7 @@ import { live } from "./live.ts";
 import { load } from "./load.ts";
 import { loadIdle } from "./load-idle.ts";
 import { manager } from "./manager.ts";
+import { recovery } from "./recovery.ts";
 import { serving } from "./serving.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflow } from "./workflow/workflow.ts";
@@ -32,6 +33,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   fanout,
   flood,
   ends,
+  recovery,
   load,
   "load-idle": loadIdle,
   manager,

@@ -18,7 +18,7 @@ vi.setConfig({ testTimeout: 180_000 });
 
 const FANOUT = { space: "main", service: "delivery", duty: "fanout" };
 
-/** A lease expires after fifteen seconds; the rest is for a slow machine. */
+/** A lease expires after eight seconds; the rest is for a slow machine. */
 const TAKEOVER_MS = 60_000;
 
 describe("A.03 two processes of the delivery service", () => {

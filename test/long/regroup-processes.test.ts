@@ -16,7 +16,7 @@ import { until } from "../support/until.ts";
 
 vi.setConfig({ testTimeout: 240_000 });
 
-/** A lease expires after fifteen seconds; the rest is for a slow machine. */
+/** A lease expires after eight seconds; the rest is for a slow machine. */
 const MANY = 90_000;
 const MEMBERS = 8;
 

@@ -28,8 +28,11 @@ export type CredentialProvider = {
   readonly ended: () => CotalError | undefined;
   /** Reports that the broker accepted the credential. */
   readonly accepted: () => void;
-  /** Reports that the broker rejected it. The provider is not ready until it has fetched again. */
-  readonly refused: () => void;
+  /**
+   * Reports that the broker rejected it. The provider is not ready until it has fetched again. `retryQuickly` means
+   * that the space is on this machine, so a service that is unavailable is probably being restarted.
+   */
+  readonly refused: (hint?: { readonly retryQuickly: boolean }) => void;
   readonly watch: (listener: (failure: CredentialFailure) => void) => void;
   readonly close: () => void;
 };

@@ -27,7 +27,7 @@ import {
   controlLineError,
   validateConnection,
 } from "./login-errors.ts";
-import type { ReconnectBackoff } from "./reconnect-delay.ts";
+import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
 import type { ReconnectGate, CredentialFailure } from "./credential-provider.ts";
 
 const DRAIN_TIMEOUT_MS = 5000;
@@ -40,6 +40,8 @@ export function monitorConnection(
   gate: ReconnectGate,
 ): Connection {
   const { reconnect, credentialProvider, isRenewed = credentialProvider !== undefined } = options;
+  // Quick retries would use up a limited number of attempts too soon.
+  const retryQuickly = reconnect.kind === "endless" && isLocalBroker(options.servers);
   let info = nc.info ?? missingInfo();
   let isUp = true;
   let finalError: CotalError | undefined;
@@ -70,6 +72,7 @@ export function monitorConnection(
     attempt = undefined;
     // An attempt that sent no CONNECT says nothing about the credential.
     if (failedAttempt === undefined || auth.count() === failedAttempt.from) {
+      if (failedAttempt !== undefined && retryQuickly) backoff.missedLocally();
       processedLogins = auth.count();
       return;
     }
@@ -77,7 +80,7 @@ export function monitorConnection(
       emit({ type: "refused", error: credentialError(auth.failure()) });
     } else if (failedAttempt.denied) {
       rejectedLogins += 1;
-      credentialProvider?.refused();
+      credentialProvider?.refused({ retryQuickly });
       const error = errorIfRejectedTooOften();
       if (error !== undefined) await fail(error);
     }

@@ -2,7 +2,8 @@
  * Jittered exponential backoff for reconnects.
  *
  * nats.js reads the delay several times per attempt, so it is computed once per failure. It resets only after
- * `stableMs` of uptime, so that a broker that accepts and immediately drops connections is not flooded.
+ * `stableMs` of uptime, so that a broker that accepts and immediately drops connections is not flooded. A broker on
+ * this machine that is not listening is polled quickly at first, because it is probably being restarted.
  */
 import { backoffDelay } from "../../async/backoff.ts";
 
@@ -21,14 +22,26 @@ export type ReconnectBackoff = {
   readonly failures: () => number;
   /** Counts an attempt and increases the delay. */
   readonly failed: () => void;
+  /** Reports that an attempt did not reach a broker on this machine. Shortens the next delay. */
+  readonly missedLocally: () => void;
   readonly up: () => void;
   readonly down: () => void;
 };
+
+/** The number of quick retries, each under half a second, for which a local service may be unreachable. */
+export const LOCAL_RETRIES = 30;
+
+const LOOPBACK_SERVER = /^(?:[a-z]+:\/\/)?(?:localhost|\[::1\]|127(?:\.\d{1,3}){3})(?::\d+)?\/?$/;
+
+export const isLocalBroker = (servers: readonly string[]): boolean =>
+  servers.every((server) => LOOPBACK_SERVER.test(server));
 
 export function createReconnectBackoff(options: ReconnectBackoffOptions): ReconnectBackoff {
   const { baseMs = 100, capMs = 10_000, stableMs = 10_000 } = options;
   const { random = Math.random, now = () => performance.now() } = options;
   let failures = 0;
+  let doublings = 0;
+  let localMisses = 0;
   let upSince: number | undefined;
   let delayMs = computeDelay(0);
 
@@ -42,14 +55,21 @@ export function createReconnectBackoff(options: ReconnectBackoffOptions): Reconn
     failures: () => failures,
     failed: () => {
       failures += 1;
-      delayMs = computeDelay(failures);
+      doublings += 1;
+      delayMs = computeDelay(doublings);
+    },
+    missedLocally: () => {
+      localMisses += 1;
+      if (localMisses <= LOCAL_RETRIES) doublings = 1;
     },
     up: () => {
+      localMisses = 0;
       upSince = now();
     },
     down: () => {
       if (upSince !== undefined && now() - upSince >= stableMs) {
         failures = 0;
+        doublings = 0;
         delayMs = computeDelay(0);
       }
       upSince = undefined;

@@ -46,7 +46,7 @@ export async function takeInstance(
   throw notExecuted(
     ErrorCode.ResourceExhausted,
     `${MAX_DAEMON_INSTANCES} processes are already serving this space`,
-    "run fewer processes; the slot of a killed process is freed within fifteen seconds",
+    "run fewer processes; the slot of a killed process is freed within eight seconds",
   );
 }
 

@@ -17,6 +17,7 @@ import { setLongTimeout } from "../../async/wait.ts";
 import type { CredentialProvider, CredentialFailure } from "../../broker/connection/credential-provider.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { type ExchangedBearer, retryAfterMs } from "./exchange.ts";
+import { LOCAL_RETRIES } from "../../broker/connection/reconnect-delay.ts";
 
 /** All times are in milliseconds. */
 export type Clock = {
@@ -49,6 +50,7 @@ const FAST_RETRIES = 3;
 /** Minimum time between renewals, even for very short-lived bearers. */
 const MIN_RENEW_MS = 5000;
 const BACKOFF = { baseMs: 1000, capMs: 30_000, jitter: 0.5 };
+const QUICK_BACKOFF = { baseMs: 400, capMs: 400, jitter: 0.5 };
 const MIN_WAIT_MS = 1000;
 const MAX_ATTEMPT_MS = 10_000;
 const MIN_ATTEMPT_MS = 1000;
@@ -78,6 +80,7 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
   let firstBearer: ExchangedBearer | undefined;
   let finalError: CotalError | undefined;
   let rejectedByBroker = false;
+  let retryQuickly = false;
   let failures = 0;
   let brokerRejections = 0;
   let acceptedAt: number | undefined;
@@ -191,6 +194,10 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     if (retryAfter !== undefined) {
       waitMs = retryAfter + random() * BACKOFF.baseMs;
       rateLimitedUntil = clock.now() + retryAfter;
+    } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable && failures <= LOCAL_RETRIES) {
+      waitMs = backoffDelay(QUICK_BACKOFF, 0, random);
+      // An auth service that is down explains the rejection.
+      brokerRejections = 0;
     } else if (left > 0 && failures <= FAST_RETRIES) {
       waitMs = Math.max(MIN_WAIT_MS, Math.min(waitMs, left / 3));
     }
@@ -242,9 +249,10 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     accepted: () => {
       acceptedAt = clock.now();
     },
-    refused: () => {
+    refused: (hint) => {
       if (finalError !== undefined || rejectedByBroker) return;
-      if (acceptedAt !== undefined && clock.now() - acceptedAt >= STABLE_MS) brokerRejections = 0;
+      retryQuickly = hint?.retryQuickly === true;
+      if (acceptedAt !== undefined && (retryQuickly || clock.now() - acceptedAt >= STABLE_MS)) brokerRejections = 0;
       acceptedAt = undefined;
       rejectedByBroker = true;
       brokerRejections += 1;

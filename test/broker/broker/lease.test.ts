@@ -84,7 +84,7 @@ describe("leases", () => {
     expect(await readLease(link.nc, place("expired"))).toMatchObject({ row: B, epoch: taken.epoch });
   });
 
-  test("expires after 15 s by the broker's clock", async () => {
+  test("expires after its TTL by the broker's clock", async () => {
     const hold = held(await takeLease(link.nc, place("bound"), A, { now: () => 0 }));
     const time = (await readLease(link.nc, place("bound")))?.timeMs ?? 0;
     const at = (ms: number) => ({ brokerNow: () => Promise.resolve(time + ms), now: () => 9e15 });

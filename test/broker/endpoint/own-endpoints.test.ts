@@ -309,7 +309,7 @@ describe("the service record", () => {
     const spec = RegistrationSpec.parse((await record(key))?.value);
     const old = JSON.stringify({ ...spec, clusterDigests: [`sha256:${"a".repeat(64)}`] });
     await store.request(kvKey(names.bucket.records, key), old);
-    // A clean stop releases the instance. After a kill it stays leased for 15 s.
+    // A clean stop releases the instance. After a kill it stays leased until that expires.
     await space.provisioner.kill("SIGTERM");
     await space.provisioner.restart();
     const [renewed] = await listed();

@@ -65,3 +65,14 @@ test("stopping cancels retries", async () => {
   await new Promise((resolve) => setTimeout(resolve, 1000));
   expect(tries()).toBe(tried);
 });
+
+test("the delay does not grow while the child keeps becoming ready", async () => {
+  const { part, events, children } = supervised("lasts");
+  await part.started;
+  for (let kills = 1; kills <= 4; kills += 1) {
+    children.at(-1)?.kill();
+    await expect.poll(part.restarts, { timeout: 10_000 }).toBe(kills);
+  }
+  await part.stop(100);
+  expect(events.filter((event) => event.kind === "died" && event.waitMs <= 300)).toHaveLength(4);
+});
