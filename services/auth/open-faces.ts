@@ -42,6 +42,7 @@ import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
 import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
 import type { Call } from "../../shared/client/rpc/caller.ts";
 import { registrationRoutes } from "./managers/routes.ts";
+import { publishedKeys } from "../../shared/trust/bearer.ts";
 
 export type FaceSettings = {
   readonly idp:
@@ -72,7 +73,7 @@ export type FaceSettings = {
   readonly onDevIssuer: () => void;
 };
 
-type FaceKeys = Pick<AuthKeys, "folder" | "authSigner" | "bearer" | "ownerSecret"> & {
+type FaceKeys = Pick<AuthKeys, "folder" | "authSigner" | "bearer" | "bearerKeys" | "ownerSecret"> & {
   readonly file: Pick<AuthKeys["file"], "auth">;
 };
 
@@ -150,7 +151,7 @@ function newSentinel({ file, authSigner }: FaceKeys): string {
 type ListenOptions = Pick<FaceOptions, "kind" | "host" | "port" | "setting">;
 
 function commonOptions({ keys, isReady, onFace }: FaceSource) {
-  return { jwks: [keys.bearer.jwk], isReady, onEvent: onFace } as const;
+  return { jwks: () => publishedKeys(keys.bearerKeys, Date.now() / 1000), isReady, onEvent: onFace } as const;
 }
 
 function loopbackOptions({ operatorFace: listener }: FaceSource, capability: string): ListenOptions {

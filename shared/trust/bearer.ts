@@ -143,6 +143,16 @@ export function formerBearer(text: string, until: number): string {
   return JSON.stringify({ kty, crv, x, kid, until } satisfies z.infer<typeof FormerJwk>);
 }
 
+/** The keys that are accepted at this time, as published at `/jwks`. */
+export function publishedKeys(keys: readonly KnownBearerKey[], nowSeconds: number): BearerKey["jwk"][] {
+  return keys
+    .filter(({ until = Infinity }) => until > nowSeconds)
+    .map(({ kid, publicKey }) => {
+      const { x = "" } = publicKey.export({ format: "jwk" });
+      return { kty: "OKP", crv: "Ed25519", x, kid, alg: ALGORITHM, use: "sig" };
+    });
+}
+
 /** Reads what `formerBearer` wrote. */
 export function formerBearerKey(text: string): KnownBearerKey {
   const { kty, crv, x, kid, until } = FormerJwk.parse(JSON.parse(text));

@@ -45,6 +45,7 @@ export async function startFaces(options: TestFacesOptions = {}): Promise<TestFa
       file: { auth: account.publicKey },
       authSigner: account,
       bearer: rig.signer,
+      bearerKeys: [rig.signer],
       ownerSecret: randomBytes(32),
     },
     authority: rig.authority,

@@ -69,7 +69,7 @@ export type FaceOptions = {
   readonly port: number;
   /** Name of the listen address setting, for error messages. */
   readonly setting: string;
-  readonly jwks: readonly BearerKey["jwk"][];
+  readonly jwks: () => readonly BearerKey["jwk"][];
   readonly isReady: () => boolean;
   readonly routes: readonly FaceRoute[];
   readonly onEvent: (event: FaceEvent) => void;
@@ -147,7 +147,7 @@ function registerRoutes(app: FastifyInstance, options: FaceOptions): void {
   const { jwks, isReady, routes } = options;
   const { face } = options.kind;
   const builtIn: FaceRoute[] = [
-    get(UNAUTHENTICATED_PATHS.jwks, () => ({ status: 200, body: { keys: jwks } })),
+    get(UNAUTHENTICATED_PATHS.jwks, () => ({ status: 200, body: { keys: jwks() } })),
     get(UNAUTHENTICATED_PATHS.live, () => ({ status: 200, body: { status: "ok" } })),
     get(UNAUTHENTICATED_PATHS.ready, () =>
       isReady() ? { status: 200, body: { status: "ok" } } : { status: 503, body: { status: "failing" } },

@@ -9,6 +9,7 @@ import { failure } from "../../support/refusal.ts";
 import { AuthFile, formerKeyFile, nextKeyFile } from "../../../shared/trust/auth-folder.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
+import { type JSONWebKeySet, compactVerify, createLocalJWKSet } from "jose";
 
 let space: TestSpace;
 let people: TestSpace;
@@ -82,11 +83,14 @@ describe.concurrent("A.07 rotation of signing keys", () => {
       await auth.kill("SIGTERM");
       await auth.restart();
     };
+    const published = async () =>
+      createLocalJWKSet((await (await fetch(`${auth.face().url}/jwks`)).json()) as JSONWebKeySet);
     const before = await auth.signIn("early");
     expect(await keys("rotate", people)).toMatchObject({ kind: "rotated", keys: 7 });
     await auth.connect(before);
     await restarted();
     await auth.connect(before);
+    const publishedEarly = await published();
     const between = await auth.signIn("between");
     expect(kidOf(between.bearer)).toBe(kidOf(before.bearer));
     expect(await keys("finish", people)).toMatchObject({ kind: "rotation-finished", keys: 7, switched: 2 });
@@ -95,6 +99,9 @@ describe.concurrent("A.07 rotation of signing keys", () => {
     await restarted();
     const after = await auth.signIn("late");
     await auth.connect(after);
+    // A key is published before its first token, and until its last one expires.
+    await compactVerify(after.bearer, publishedEarly);
+    await compactVerify(before.bearer, await published());
     // An old bearer token is valid until it expires. Its sentinel has an old signature too.
     await auth.connect({ ...before, sentinel: after.sentinel });
     // An explicit rejection lets the client fetch a new one immediately.
