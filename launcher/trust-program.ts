@@ -32,6 +32,8 @@ export const TrustCommand = {
   Restored: "restored",
   Rotate: "rotate",
   FinishRotation: "finish-rotation",
+  RotateBroker: "rotate-broker",
+  FinishBroker: "finish-broker",
 } as const;
 export type TrustCommand = (typeof TrustCommand)[keyof typeof TrustCommand];
 

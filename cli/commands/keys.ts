@@ -1,4 +1,4 @@
-/** `cotal keys`: rotates a space's keys in two steps. Old and new keys are both valid in between. */
+/** `cotal keys`: rotates a space's or the broker's keys in two steps. Old and new keys are both valid in between. */
 import type { Command } from "commander";
 import { z } from "zod";
 import { livePlane } from "../../launcher/plane-record.ts";
@@ -14,21 +14,23 @@ export function registerKeys(program: Command): void {
     .command("keys")
     .description(
       "Rotate a space's account signing keys, callout encryption key and bearer signing key. " +
-        "The broker's keys (operator, system account) are shared by all its spaces and are not rotated.",
+        "With --broker, rotate the operator and system-account keys, which all its spaces share.",
     );
-  handle(keys.command("rotate").description("Generate new keys. Existing credentials stay valid."), rotate);
-  handle(
-    keys.command("finish").description("Finish a rotation. Credentials signed with the old keys stop working."),
-    finish,
-  );
+  const step = (name: string, description: string): Command =>
+    keys.command(name).description(description).option("--broker", "the broker's keys instead of the space's");
+  handle(step("rotate", "Generate new keys. Existing credentials stay valid."), rotate);
+  handle(step("finish", "Finish a rotation. Credentials signed with the old keys stop working."), finish);
 }
+
+type KeyOptions = { readonly broker?: boolean };
 
 const RESTART_HINT = "restart the space (cotal down, then cotal up)";
 
 /** `keys` counts signing keys added or withdrawn. `switched` counts the callout and bearer keys that were replaced. */
 const TrustResult = z.looseObject({ keys: z.number(), switched: z.number().default(0) });
 
-async function rotate(invocation: Invocation<object>): Promise<void> {
+async function rotate(invocation: Invocation<KeyOptions>): Promise<void> {
+  if (invocation.options.broker === true) return rotateBroker(invocation);
   const { at: target, count } = await runKeyCommand(invocation, TrustCommand.Rotate);
   const { out } = invocation;
   const { space } = target;
@@ -39,7 +41,8 @@ async function rotate(invocation: Invocation<object>): Promise<void> {
   );
 }
 
-async function finish(invocation: Invocation<object>): Promise<void> {
+async function finish(invocation: Invocation<KeyOptions>): Promise<void> {
+  if (invocation.options.broker === true) return finishBroker(invocation);
   const { at: target, count, switched } = await runKeyCommand(invocation, TrustCommand.FinishRotation);
   const { space } = target;
   const text =
@@ -51,6 +54,26 @@ async function finish(invocation: Invocation<object>): Promise<void> {
       `Now ${restart} once more. Until then, the auth service still signs and accepts bearers with the old key.`,
     );
   }
+}
+
+const brokerRestartHint = (state: string): string =>
+  livePlane(state) === undefined ? "restart the broker as docs/operations/rotate.md describes" : RESTART_HINT;
+
+async function rotateBroker({ target, out }: Invocation<object>): Promise<void> {
+  const { state } = target();
+  const { keys } = TrustResult.parse(await runTrust(TrustCommand.RotateBroker, { state }));
+  out.item({ kind: "broker-rotated", keys }, "Generated a new operator key and system signing key.");
+  out.note(`Next, ${brokerRestartHint(state)}. Then run cotal keys finish --broker.`);
+}
+
+async function finishBroker({ target: getTarget, out }: Invocation<object>): Promise<void> {
+  const target = getTarget();
+  const { state, server } = target;
+  const result = await withConnectAdvice(target, () => runTrust(TrustCommand.FinishBroker, { state, server }));
+  const { keys } = TrustResult.parse(result);
+  const text = keys === 0 ? "No broker key is waiting to be installed." : "Signed every account with the new key.";
+  out.item({ kind: "broker-rotation-finished", keys }, text);
+  if (keys > 0) out.note(`Now ${brokerRestartHint(state)}. Until then, the broker still accepts the old keys.`);
 }
 
 async function runKeyCommand({ target: getTarget }: Invocation<object>, command: TrustCommand) {

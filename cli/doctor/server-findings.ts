@@ -1,6 +1,6 @@
 /**
  * `cotal doctor` findings for each NATS server: unsupported version, unsuitable limits, low disk space, a long sync
- * interval, or no response.
+ * interval, an unfinished key rotation, or no response.
  */
 import { z } from "zod";
 import { assertBrokerVersion, compareVersions } from "../../shared/broker/connection/minimum-version.ts";
@@ -21,12 +21,13 @@ const Servers = z.looseObject({
     }),
   ),
   gap: z.string().optional(),
+  rotation: z.enum(["restart", "finish"]).optional(),
 });
 type ServerStore = NonNullable<z.infer<typeof Servers>["servers"][number]["store"]>;
 
 /** Evaluates the trust program's report, where `gap` says why some servers are missing. Throws if it is malformed. */
 export function serverFindings(report: unknown): Finding[] {
-  const { servers, gap } = Servers.parse(report);
+  const { servers, gap, rotation } = Servers.parse(report);
   const findings = servers.flatMap(({ name, version, store, longAckSubjects, ...limits }) => [
     ...versionFindings(name, version),
     ...(longAckSubjects ? [ackFormatFinding(name)] : []),
@@ -34,6 +35,7 @@ export function serverFindings(report: unknown): Finding[] {
     ...syncFindings(name, store),
     ...limitFindings(name, limits),
   ]);
+  if (rotation !== undefined) findings.push(rotationFinding(rotation));
   return gap === undefined ? findings : [missingServerFinding(gap), ...findings];
 }
 
@@ -56,6 +58,14 @@ export function versionNotes(version: string): Note[] {
 
 export const serverNotes = (report: unknown): Note[] =>
   Servers.parse(report).servers.flatMap(({ version }) => versionNotes(version));
+
+const rotationFinding = (step: "restart" | "finish"): Finding => ({
+  check: "broker keys",
+  level: "warning",
+  message: "a rotation of the broker's keys is unfinished, so the old keys still work",
+  next:
+    step === "finish" ? "run cotal keys finish --broker" : "restart the broker as docs/operations/rotate.md describes",
+});
 
 const ackFormatFinding = (name: string): Finding => ({
   check: "broker features",

@@ -1,10 +1,15 @@
-/** The broker's NATS operator and system account. Created once, because replacing them affects every space (§9). */
+/**
+ * The broker's NATS operator and system account, which all its spaces share (§9).
+ *
+ * Invariant: the two JWTs follow from the key files, including the `.next` files of a rotation (`broker-rotation.ts`).
+ * Out-of-date ones are rewritten, and the broker loads them at its next start.
+ */
 import { encodeToken } from "../../shared/protocol/base/principals.ts";
 import { readOrCreateFile, readOrCreateKey, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
 import { OPERATOR_NKEY } from "../../shared/protocol/base/grammar.ts";
 import { jsonObject, verifiedClaims } from "../../shared/trust/nats-jwt.ts";
-import { operatorJwt, systemJwt } from "../../shared/trust/accounts.ts";
-import { type SigningKey, newKey } from "../../shared/trust/keys.ts";
+import { operatorJwt, systemJwt, strictOperatorJwt } from "../../shared/trust/accounts.ts";
+import { type SigningKey, newKey, type KeyKind } from "../../shared/trust/keys.ts";
 import { mintUser } from "../../shared/trust/jwt.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/protocol/base/principals.ts";
 import { Account } from "../../shared/grants/row.ts";
@@ -13,6 +18,9 @@ import type { Credential } from "../../shared/trust/creds.ts";
 import { readUserJwt } from "../../shared/trust/jwt.ts";
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
+import { existsSync } from "node:fs";
+import { z } from "zod";
+import { nextKeyFile } from "../../shared/trust/auth-folder.ts";
 
 export type BrokerTrust = {
   readonly operator: SigningKey;
@@ -28,36 +36,61 @@ export async function ensureBrokerTrust(state: string): Promise<BrokerTrust> {
   const operator = readOrCreateKey(paths.operatorKey, "operator");
   const system = readOrCreateKey(paths.systemKey, "account");
   const systemSigner = readOrCreateKey(paths.systemSigner, "account");
-  const signed = await Promise.all([
-    operatorJwt(operator, system.publicKey),
-    systemJwt(operator, system, systemSigner),
-  ]);
-  return {
-    operator,
-    system,
-    systemSigner,
-    operatorJwt: readOrCreateFile(paths.operatorJwt, () => signed[0], signedBy(operator, operator)),
-    systemJwt: updateJwt(paths.systemJwt, signed[1], signedBy(operator, system)),
-  };
+  const first = await operatorJwt(operator, system.publicKey);
+  const stored = readOrCreateFile(paths.operatorJwt, () => first, trusting(operator));
+  const trusted = trustedKeys(stored);
+  // Update this JWT first, while the stored operator JWT still trusts the key that signed the previous one.
+  const currentSystemJwt = updateJwt(
+    paths.systemJwt,
+    await systemJwt(operator, system, systemSigner, ...upcomingKey(paths.systemSigner, "account")),
+    signedBy(trusted, system),
+  );
+  const wanted = [operator, ...upcomingKey(paths.operatorKey, "operator")].map(({ publicKey }) => publicKey);
+  const current = isDeepStrictEqual(trusted, wanted) ? stored : await strictOperatorJwt(wanted, system.publicKey);
+  if (current !== stored) writePrivate(paths.operatorJwt, current);
+  return { operator, system, systemSigner, operatorJwt: current, systemJwt: currentSystemJwt };
 }
 
-/** Returns the stored JWT, replacing it first if its claims are out of date. The broker loads it at its next start. */
+/** The key that an unfinished rotation will install at `path`, as a list of one or none. */
+export const upcomingKey = (path: string, kind: KeyKind): SigningKey[] =>
+  existsSync(nextKeyFile(path)) ? [readOrCreateKey(nextKeyFile(path), kind)] : [];
+
+const Claims = z.object({
+  iss: z.string(),
+  nats: z.looseObject({ signing_keys: z.array(z.string()).optional() }),
+});
+const claimsOf = (jwt: string): z.infer<typeof Claims> => Claims.parse(jsonObject(jwt.split(".")[1] ?? ""));
+
+/** The keys that may sign accounts under this operator JWT. Before the first rotation, that is the operator itself. */
+export function trustedKeys(jwt: string): string[] {
+  const { iss, nats } = claimsOf(jwt);
+  return nats.signing_keys ?? [iss];
+}
+
+/** Returns the stored JWT, replacing it first if its issuer or claims are out of date. */
 function updateJwt(path: string, fresh: string, check: (jwt: string) => string): string {
   const stored = readOrCreateFile(path, () => fresh, check);
-  if (isDeepStrictEqual(natsClaims(stored), natsClaims(fresh))) return stored;
+  if (isDeepStrictEqual(claimsOf(stored), claimsOf(fresh))) return stored;
   writePrivate(path, fresh);
   return fresh;
 }
 
-const natsClaims = (jwt: string): unknown => jsonObject(jwt.split(".")[1] ?? "")?.["nats"];
-
 const MAX_JWT_BYTES = 64 * 1024;
 
-/** Returns a check that `operator` issued a JWT to `subject`. Otherwise the broker would reject our accounts. */
-function signedBy(operator: SigningKey, subject: SigningKey): (jwt: string) => string {
+/** Returns a check that a JWT is an operator's and trusts `key`. Otherwise the broker would reject our accounts. */
+function trusting(key: SigningKey): (jwt: string) => string {
+  return (jwt) => {
+    if (!trustedKeys(jwt).includes(key.publicKey)) throw new TypeError("the operator key is not trusted");
+    const { iss } = claimsOf(jwt);
+    return signedBy([iss], { publicKey: iss })(jwt);
+  };
+}
+
+/** Returns a check that one of `issuers` issued a JWT to `subject`. */
+function signedBy(issuers: readonly string[], subject: Pick<SigningKey, "publicKey">): (jwt: string) => string {
   return (jwt) => {
     const result = verifiedClaims(Buffer.from(jwt), MAX_JWT_BYTES, OPERATOR_NKEY);
-    if (!result.ok || result.issuer !== operator.publicKey || result.claims["sub"] !== subject.publicKey) {
+    if (!result.ok || !issuers.includes(result.issuer) || result.claims["sub"] !== subject.publicKey) {
       throw new TypeError("unexpected issuer or subject");
     }
     return jwt;

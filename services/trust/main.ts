@@ -15,6 +15,8 @@
  * restored         --space S --server URL --auth M            publish a verified restore
  * rotate           --space S --server URL                     add new keys
  * finish-rotation  --space S --server URL                     withdraw the old keys
+ * rotate-broker                                               add a new operator key and system signing key
+ * finish-broker    --server URL                               sign every account again and delete the old keys
  * ```
  *
  * Prints one line of JSON. Exits with 0 on success, 3 if the broker is unreachable, and otherwise 1. Commands are safe
@@ -23,17 +25,16 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { signingDaemons, ensureKeyFolder, publishKeyFolders } from "./daemon-trust.ts";
+import { publishKeyFolders } from "./daemon-trust.ts";
 import { CotalError, ErrorCode, badRequest, toCotalError } from "../../shared/protocol/base/errors.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { USER_NKEY } from "../../shared/protocol/base/grammar.ts";
-import { spaceAccounts } from "../../shared/trust/accounts.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { storedAuthMode } from "../../shared/trust/space-file.ts";
 import { ensureBrokerTrust, systemCredential } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
 import { ensureAuthTrust, hasAuthTrust, publishAuth } from "./auth-trust.ts";
-import { accountLimits, setAccountLimits } from "./account-limits.ts";
+import { setAccountLimits } from "./account-limits.ts";
 import {
   assertNoUnfinishedRestore,
   beginRestore,
@@ -43,9 +44,9 @@ import {
 } from "./backup-credentials.ts";
 import { withTrustLock } from "./lock.ts";
 import { ensureCredentials, renewSpaces } from "./renewal.ts";
-import { finishRotation, rotateSigners, rotatingSigners } from "./rotation.ts";
+import { finishRotation, rotateSigners } from "./rotation.ts";
 import { sweepTrust } from "./sweep.ts";
-import { type SpaceTrust, addRevoked, ensureSpaceTrust, publishSpace, activeRevocations } from "./space-trust.ts";
+import { addRevoked, ensureSpaceTrust, publishSpace } from "./space-trust.ts";
 import {
   READ_ONLY_ATTEMPTS,
   assertServers,
@@ -54,6 +55,8 @@ import {
   pushAccount,
   serverFacts,
 } from "./system-account.ts";
+import { signSpaceAccounts } from "./space-accounts.ts";
+import { beginBrokerRotation, finishBrokerRotation, pendingRotationStep } from "./broker-rotation.ts";
 
 const MAX_PAYLOAD = 1_048_576;
 const EVICTION_WAIT_MS = 10_000;
@@ -70,6 +73,9 @@ const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> 
   restored: (options) => runLocked(options, restored),
   rotate: (options) => runLocked(options, rotate),
   "finish-rotation": (options) => runLocked(options, finish),
+  "rotate-broker": (options) => runLocked(options, () => beginBrokerRotation(required(options, "state"))),
+  "finish-broker": (options) =>
+    runLocked(options, () => finishBrokerRotation(required(options, "state"), required(options, "server"))),
   servers,
 };
 
@@ -288,37 +294,15 @@ async function servers(options: Options): Promise<object> {
   const connection = await connectSystem(required(options, "server"), credential, READ_ONLY_ATTEMPTS);
   try {
     const { servers: facts, gap } = await serverFacts(connection);
-    return { kind: "servers", servers: facts, ...(gap === undefined ? {} : { gap }) };
+    return { kind: "servers", servers: facts, gap, rotation: pendingRotationStep(trust, facts) };
   } finally {
     await connection.drain();
   }
 }
 
 async function pushSpace(stateDir: string, name: string, connection: Parameters<typeof pushAccount>[0]): Promise<void> {
-  const trust = await ensureBrokerTrust(stateDir);
-  const spaceTrust = ensureSpaceTrust(stateDir, name);
-  const { keys } = spaceTrust;
-  const accounts = await spaceAccounts(trust.operator, name, keys, {
-    ...accountLimits(stateDir, name),
-    system: trust.system.publicKey,
-    ...ensureSigners(stateDir, spaceTrust),
-    revoked: activeRevocations(stateDir, name, nowSeconds()),
-  });
-  await pushAccount(connection, keys.store.publicKey, accounts.store);
-  await pushAccount(connection, keys.front.publicKey, accounts.front);
-  await pushAccount(connection, keys.auth.publicKey, accounts.auth);
-}
-
-/** Creates missing key folders. Returns the keys that the accounts must accept besides the provisioner's. */
-function ensureSigners(stateDir: string, trust: SpaceTrust) {
-  const daemons = signingDaemons(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
-  const current = daemons.map((daemon) => ensureKeyFolder(stateDir, trust, daemon));
-  const rotating = rotatingSigners(stateDir, trust.space);
-  const all = (account: "front" | "store") => [...current.map((signers) => signers[account]), ...rotating[account]];
-  const moreSigners = { front: all("front"), store: all("store") };
-  if (!daemons.includes("auth")) return { moreSigners };
-  const callout = ensureAuthTrust(stateDir, trust);
-  return { moreSigners, callout: { ...callout, signers: [...callout.signers, ...rotating.auth] } };
+  const accounts = await signSpaceAccounts(stateDir, name, await ensureBrokerTrust(stateDir), nowSeconds());
+  for (const { account, jwt } of accounts) await pushAccount(connection, account, jwt);
 }
 
 function text(option: string | boolean | undefined): string | undefined {

@@ -17,6 +17,7 @@ import { type Connection, openConnection } from "../../shared/broker/connection/
 import { createGather } from "../../shared/broker/cluster/gather.ts";
 import { listBrokerServers } from "../../shared/broker/cluster/servers.ts";
 import type { Credential } from "../../shared/trust/creds.ts";
+import { trustedKeys } from "./broker-trust.ts";
 
 /** Enough to wait for a broker that is starting at the same time. */
 const STARTING_ATTEMPTS = 5;
@@ -45,8 +46,8 @@ const ClaimsAnswer = z.looseObject({
   error: z.looseObject({ description: z.string().optional() }).optional(),
 });
 
-/** Updates one account and verifies that the broker stored exactly this JWT. */
-export async function pushAccount(connection: Connection, account: string, jwt: string): Promise<void> {
+/** Updates one account and verifies that this many servers stored exactly this JWT. */
+export async function pushAccount(connection: Connection, account: string, jwt: string, servers = 1): Promise<void> {
   const answer = await connection.nc.request(sys.claimsUpdate, jwt, { timeout: 5000 });
   const parsed = ClaimsAnswer.safeParse(answer.json());
   if (!parsed.success || parsed.data.data?.code !== 200) {
@@ -55,20 +56,30 @@ export async function pushAccount(connection: Connection, account: string, jwt: 
     });
   }
   // The reply may come from a server that has not received the update yet.
-  const stored = await pollUntil(
-    async () => (await connection.nc.request(sys.claimsLookup(account), undefined, { timeout: 5000 })).string(),
-    (text) => text === jwt,
-  );
-  if (stored !== jwt) {
+  const isStored = async (): Promise<boolean> => (await countCopies(connection, account, jwt, servers)) === servers;
+  if (!(await pollUntil(isStored, Boolean))) {
     throw new CotalError(ErrorCode.Conflict, "the broker's claims for this account differ from those just sent", {
       next: "another tool may be updating accounts on this broker; stop it, then run this again",
     });
   }
 }
 
+/** Counts how many of the first `servers` replies hold this JWT. Throws `unavailable` if fewer servers reply. */
+async function countCopies({ nc }: Connection, account: string, jwt: string, servers: number): Promise<number> {
+  const options = { strategy: "count", maxMessages: servers, maxWait: 5000 } as const;
+  const stored: string[] = [];
+  for await (const reply of await nc.requestMany(sys.claimsLookup(account), "", options)) stored.push(reply.string());
+  if (stored.length >= servers) return stored.slice(0, servers).filter((text) => text === jwt).length;
+  throw new CotalError(ErrorCode.Unavailable, "not every server confirmed the account's claims", {
+    next: "check that every server is running, then run this again",
+  });
+}
+
 export type ServerFacts = ServerLimits & {
   readonly name: string;
   readonly version: string;
+  /** For each operator that the server loaded at startup, the keys that may sign accounts. */
+  readonly operatorKeys: readonly (readonly string[])[];
   /** Whether the feature flag `js_ack_fc_v2` is on. */
   readonly longAckSubjects: boolean;
   /** Used and maximum storage in bytes, and the fsync interval. Absent without JetStream. */
@@ -84,6 +95,7 @@ const Varz = z.looseObject({
     max_control_line: z.number().optional(),
     max_payload: z.number(),
     auth_timeout: z.number(),
+    trusted_operators_jwt: z.array(z.string()).default([]),
     feature_flags: z.record(z.string(), z.boolean()).optional(),
     jetstream: z
       .looseObject({
@@ -102,30 +114,26 @@ const Varz = z.looseObject({
 });
 
 export async function serverFacts(connection: Connection): Promise<ClusterFacts> {
-  const [servers, { gap }] = await Promise.all([queryServers(connection), listBrokerServers(createGather(connection))]);
-  return { servers, gap };
+  const gather = createGather(connection);
+  const { servers, gap } = await listBrokerServers(gather);
+  const replies = await gather(sys.ping("VARZ"), "", ({ length }) => length >= servers.length);
+  return {
+    servers: replies.map((reply) => factsOf(Varz.parse(reply.json()))),
+    gap: gap ?? (replies.length < servers.length ? "a server did not report its configuration" : undefined),
+  };
 }
 
-async function queryServers(connection: Connection, waitMs = 1500): Promise<ServerFacts[]> {
-  const answers = await connection.nc.requestMany(sys.ping("VARZ"), undefined, {
-    strategy: "stall",
-    maxWait: waitMs,
-    stall: 300,
-  });
-  const facts: ServerFacts[] = [];
-  for await (const answer of answers) {
-    const varz = Varz.parse(answer.json());
-    facts.push({
-      name: varz.server.name,
-      version: varz.server.ver,
-      maxControlLine: varz.data.max_control_line ?? 4096,
-      maxPayload: varz.data.max_payload,
-      loginSeconds: varz.data.auth_timeout,
-      longAckSubjects: varz.data.feature_flags?.["js_ack_fc_v2"] === true,
-      ...storeOf(varz),
-    });
-  }
-  return facts;
+function factsOf(varz: z.infer<typeof Varz>): ServerFacts {
+  return {
+    name: varz.server.name,
+    version: varz.server.ver,
+    operatorKeys: varz.data.trusted_operators_jwt.map(trustedKeys),
+    maxControlLine: varz.data.max_control_line ?? 4096,
+    maxPayload: varz.data.max_payload,
+    loginSeconds: varz.data.auth_timeout,
+    longAckSubjects: varz.data.feature_flags?.["js_ack_fc_v2"] === true,
+    ...storeOf(varz),
+  };
 }
 
 function storeOf({ data: { jetstream } }: z.infer<typeof Varz>): Pick<ServerFacts, "store"> {
@@ -147,7 +155,7 @@ async function pollUntil<T>(read: () => Promise<T>, accept: (result: T) => boole
 }
 
 /** Throws unless every server accepts our largest credential and message, and has a short enough login timeout. */
-export async function assertServers(connection: Connection): Promise<void> {
+export async function assertServers(connection: Connection): Promise<readonly ServerFacts[]> {
   const { servers: facts, gap } = await pollUntil(
     () => serverFacts(connection),
     (result) => result.gap === undefined,
@@ -169,9 +177,11 @@ export async function assertServers(connection: Connection): Promise<void> {
       next: `set ${fault.set} in that server's configuration and reload it; no credential is minted until then`,
     });
   }
+  return facts;
 }
 
 const Connz = z.looseObject({
+  server: z.looseObject({ id: z.string() }),
   data: z.looseObject({
     total: z.number(),
     connections: z.array(
@@ -180,31 +190,29 @@ const Connz = z.looseObject({
   }),
 });
 
-/** Counts these users' connections on the servers that reply. Throws `unavailable` on no reply or a truncated one. */
+/** Counts these users' connections. Throws `unavailable` unless every server lists all of its connections. */
 export async function connectedUsers(connection: Connection, users: readonly string[]): Promise<number> {
+  const { servers, gap } = await listBrokerServers(createGather(connection));
+  if (gap !== undefined) throw unconfirmed(gap);
+  const silent = new Set(servers.map(({ id }) => id));
   const wanted = new Set(users);
   const body = JSON.stringify({ auth: true, limit: 65_536 });
-  const answers = await connection.nc.requestMany(sys.ping("CONNZ"), body, {
-    strategy: "stall",
-    maxWait: 3000,
-    stall: 500,
-  });
+  const options = { strategy: "count", maxMessages: servers.length, maxWait: 3000 } as const;
   let found = 0;
-  let servers = 0;
-  for await (const answer of answers) {
-    const { connections, total } = Connz.parse(answer.json()).data;
-    if (total > connections.length) throw unconfirmed("a server did not list all of its connections");
-    servers += 1;
-    for (const live of connections) {
+  for await (const answer of await connection.nc.requestMany(sys.ping("CONNZ"), body, options)) {
+    const { server, data } = Connz.parse(answer.json());
+    if (data.total > data.connections.length) throw unconfirmed("a server did not list all of its connections");
+    silent.delete(server.id);
+    for (const live of data.connections) {
       if (wanted.has(live.nkey ?? "") || wanted.has(live.authorized_user ?? "")) found += 1;
     }
   }
-  if (servers === 0) throw unconfirmed("no server listed its connections");
+  if (silent.size > 0) throw unconfirmed("a server did not list its connections");
   return found;
 }
 
 function unconfirmed(why: string): CotalError {
   return new CotalError(ErrorCode.Unavailable, `cannot confirm that the revoked users are disconnected: ${why}`, {
-    next: "run the command again; the broker already rejects their keys",
+    next: "run the command again once every server is running; those that replied already reject the keys",
   });
 }

@@ -20,7 +20,7 @@ import { SYSTEM_EXPORT, storeExports } from "../grants/exports.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import { ACCOUNT_NKEY, CURVE_NKEY, USER_NKEY } from "../protocol/base/grammar.ts";
 import { rolePullSubjects } from "../protocol/chat/senders.ts";
-import { type SigningKey, isPublicKey } from "./keys.ts";
+import { type SigningKey, isPublicKey, newKey } from "./keys.ts";
 
 export type SpaceKeys = {
   readonly front: SigningKey;
@@ -77,14 +77,23 @@ export function operatorJwt(operator: SigningKey, system: string): Promise<strin
   return encodeOperator("cotal", operator.pair, { system_account: system });
 }
 
-export function systemJwt(operator: SigningKey, system: SigningKey, signer: SigningKey): Promise<string> {
+/**
+ * An operator that only `signers` can act for. Strict signing key usage also stops every account's identity key from
+ * signing users, which retires those keys without changing the accounts' IDs.
+ */
+export function strictOperatorJwt(signers: readonly string[], system: string): Promise<string> {
+  const claims = { system_account: system, signing_keys: [...signers], strict_signing_key_usage: true };
+  return encodeOperator("cotal", newKey("operator").pair, claims);
+}
+
+export function systemJwt(operator: SigningKey, system: SigningKey, ...signers: SigningKey[]): Promise<string> {
   return encodeAccount(
     "SYS",
     system.pair,
     {
       limits: { ...UNLIMITED, conn: -1, ...NO_JETSTREAM },
       exports: [{ ...SYSTEM_EXPORT, type: "service", response_type: "Stream" }],
-      signing_keys: [signer.publicKey],
+      signing_keys: signers.map(({ publicKey }) => publicKey),
     },
     { signer: operator.pair },
   );

@@ -14,6 +14,8 @@ export type TestCluster = {
   readonly diskless: () => Promise<TestBroker>;
   /** Runs the trust program and returns its output. Throws, with the output, if it fails. */
   readonly trust: (command: string, ...args: readonly string[]) => Promise<string>;
+  /** Stops each server cleanly in turn, and starts it with the current keys. */
+  readonly rollingRestart: (afterEach: () => Promise<void>) => Promise<void>;
   readonly stop: () => Promise<void>;
 };
 
@@ -44,6 +46,19 @@ export async function startCluster(size: number, auth: "static" | "user" = "stat
       return one;
     },
     trust,
+    rollingRestart: async (afterEach) => {
+      await trust("init", "--host", "127.0.0.1", "--port", "4222");
+      const operator = /^operator: [^]*^resolver_preload .*$/m;
+      const [current = ""] = operator.exec(readFileSync(join(state, "broker", "nats-server.conf"), "utf8")) ?? [];
+      for (const [at, broker] of brokers.entries()) {
+        const file = join(state, `n${at}.conf`);
+        writeFileSync(file, readFileSync(file, "utf8").replace(operator, current));
+        process.kill(broker.pid(), "SIGTERM");
+        await broker.ended();
+        await broker.restart();
+        await afterEach();
+      }
+    },
     stop: async () => {
       await Promise.all([...brokers, ...more].map((broker) => broker.stop()));
       recordState(state);

@@ -78,8 +78,8 @@ test("A.12 every command that users are told to run exists", () => {
 test("W9.02 rotation help explains that all spaces share the broker's keys, and how to replace them", async () => {
   const { out } = await cli(["keys", "--help"]);
   expect(out.replaceAll(/\s+/g, " ")).toContain(
-    "(operator, system account) are shared by all its spaces and are not rotated",
+    "With --broker, rotate the operator and system-account keys, which all its spaces share",
   );
   const page = readFileSync(join(ROOT, "docs", "operations", "rotate.md"), "utf8").replaceAll(/\s+/g, " ");
-  expect(page).toContain("are replaced for all its spaces at once, and only by a new state directory");
+  expect(page).toContain("the operator key and the system account's signing key for all spaces at once");
 }, 60_000);

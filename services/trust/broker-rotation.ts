@@ -1,0 +1,101 @@
+/**
+ * Rotates the operator key and the system account's signing key. A server reads the keys that it trusts only at
+ * startup, so the broker is restarted after each of the two steps.
+ *
+ * Invariants
+ * 1. Nothing is signed with the new operator key until every server trusts it.
+ * 2. The old key stays trusted until every server has stored every account under the new one. Renaming the operator's
+ *    key file commits the rotation, so the broker can restart after a crash at any point, and each step can be repeated.
+ * 3. The system account keeps its ID, because a cluster stores its JetStream metadata under it. Its identity key loses
+ *    the right to sign users instead (`strictOperatorJwt`).
+ */
+import { existsSync, renameSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { systemJwt } from "../../shared/trust/accounts.ts";
+import { nextKeyFile } from "../../shared/trust/auth-folder.ts";
+import { readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
+import type { SigningKey } from "../../shared/trust/keys.ts";
+import { type BrokerTrust, ensureBrokerTrust, systemCredential, trustedKeys, upcomingKey } from "./broker-trust.ts";
+import { renewSpaces } from "./renewal.ts";
+import { type SignedAccount, signSpaceAccounts } from "./space-accounts.ts";
+import { listSpaces } from "./sweep.ts";
+import { type ServerFacts, assertServers, connectSystem, pushAccount } from "./system-account.ts";
+
+const nowSeconds = (): number => Math.floor(Date.now() / 1000);
+
+export async function beginBrokerRotation(state: string): Promise<object> {
+  const { operatorKey, systemSigner } = trustPaths(state);
+  await existingTrust(state);
+  readOrCreateKey(nextKeyFile(systemSigner), "account");
+  readOrCreateKey(nextKeyFile(operatorKey), "operator");
+  await ensureBrokerTrust(state);
+  return { kind: "broker-rotated", keys: 2 };
+}
+
+export async function finishBrokerRotation(state: string, server: string): Promise<object> {
+  const { operatorKey, systemSigner } = trustPaths(state);
+  const trust = await existingTrust(state);
+  const [next] = upcomingKey(operatorKey, "operator");
+  if (next !== undefined) {
+    await pushEveryAccount(state, server, trust, next);
+    // Servers keep the newer of two JWTs, in whole seconds, and the final system JWT must replace the one just sent.
+    await sleep(1000);
+    if (existsSync(nextKeyFile(systemSigner))) renameSync(nextKeyFile(systemSigner), systemSigner);
+    renameSync(nextKeyFile(operatorKey), operatorKey);
+    await ensureBrokerTrust(state);
+  }
+  await renewSpaces(state, nowSeconds());
+  return { kind: "broker-rotation-finished", keys: next === undefined ? 0 : 2 };
+}
+
+/** What the operator must do next, if a rotation is incomplete. */
+export function pendingRotationStep(
+  trust: BrokerTrust,
+  servers: readonly ServerFacts[],
+): "restart" | "finish" | undefined {
+  const wanted = trustedKeys(trust.operatorJwt);
+  const isCurrent = (keys: readonly string[]): boolean => isDeepStrictEqual(keys, wanted);
+  if (!servers.every(({ operatorKeys }) => operatorKeys.some(isCurrent))) return "restart";
+  return wanted.length > 1 ? "finish" : undefined;
+}
+
+function existingTrust(state: string): Promise<BrokerTrust> {
+  if (existsSync(trustPaths(state).operatorKey)) return ensureBrokerTrust(state);
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `${state} does not hold a broker's operator key`,
+    "use the state directory in which the spaces were created",
+  );
+}
+
+async function pushEveryAccount(state: string, server: string, trust: BrokerTrust, next: SigningKey): Promise<void> {
+  const connection = await connectSystem(server, await systemCredential(trust, nowSeconds()));
+  try {
+    const servers = await assertServers(connection);
+    if (pendingRotationStep(trust, servers) === "restart") {
+      throw notExecuted(
+        ErrorCode.FailedPrecondition,
+        "not every server trusts the new operator key yet",
+        "restart the broker as docs/operations/rotate.md describes, then run this again",
+      );
+    }
+    for (const { account, jwt } of await signEveryAccount(state, { ...trust, operator: next })) {
+      await pushAccount(connection, account, jwt, servers.length);
+    }
+  } finally {
+    await connection.drain();
+  }
+}
+
+async function signEveryAccount(state: string, trust: BrokerTrust): Promise<SignedAccount[]> {
+  const paths = trustPaths(state);
+  const { operator, system, systemSigner } = trust;
+  const accounts: SignedAccount[] = [];
+  for (const space of listSpaces(state).filter((name) => existsSync(paths.spaceTrust(name)))) {
+    accounts.push(...(await signSpaceAccounts(state, space, trust, nowSeconds())));
+  }
+  const jwt = await systemJwt(operator, system, systemSigner, ...upcomingKey(paths.systemSigner, "account"));
+  return [...accounts, { account: system.publicKey, jwt }];
+}

@@ -1,0 +1,42 @@
+/** Signs a space's three account JWTs from its stored keys, limits and revocations. */
+import { spaceAccounts } from "../../shared/trust/accounts.ts";
+import { accountLimits } from "./account-limits.ts";
+import { ensureAuthTrust } from "./auth-trust.ts";
+import type { BrokerTrust } from "./broker-trust.ts";
+import { ensureKeyFolder, signingDaemons } from "./daemon-trust.ts";
+import { rotatingSigners } from "./rotation.ts";
+import { type SpaceTrust, activeRevocations, ensureSpaceTrust } from "./space-trust.ts";
+
+export type SignedAccount = { readonly account: string; readonly jwt: string };
+
+/** Returns them in the order in which to send them: the front account imports from the store. */
+export async function signSpaceAccounts(
+  stateDir: string,
+  space: string,
+  { operator, system }: Pick<BrokerTrust, "operator" | "system">,
+  nowSeconds: number,
+): Promise<SignedAccount[]> {
+  const trust = ensureSpaceTrust(stateDir, space);
+  const jwts = await spaceAccounts(operator, space, trust.keys, {
+    ...accountLimits(stateDir, space),
+    system: system.publicKey,
+    ...ensureSigners(stateDir, trust),
+    revoked: activeRevocations(stateDir, space, nowSeconds),
+  });
+  return (["store", "front", "auth"] as const).map((name) => ({
+    account: trust.keys[name].publicKey,
+    jwt: jwts[name],
+  }));
+}
+
+/** Creates missing key folders. Returns the keys that the accounts must accept besides the provisioner's. */
+function ensureSigners(stateDir: string, trust: SpaceTrust) {
+  const daemons = signingDaemons(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
+  const current = daemons.map((daemon) => ensureKeyFolder(stateDir, trust, daemon));
+  const rotating = rotatingSigners(stateDir, trust.space);
+  const all = (account: "front" | "store") => [...current.map((signers) => signers[account]), ...rotating[account]];
+  const moreSigners = { front: all("front"), store: all("store") };
+  if (!daemons.includes("auth")) return { moreSigners };
+  const callout = ensureAuthTrust(stateDir, trust);
+  return { moreSigners, callout: { ...callout, signers: [...callout.signers, ...rotating.auth] } };
+}
