@@ -95,6 +95,7 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
   const claim = maintainClaim({
     claimId: generateLifecycleUid(randomBytes),
     ledger,
+    isConnected: store.isUp,
     connectionLiveness: (tuple) => connectionLiveness(store, tuple),
     // Runs before the claim is written, because it stores the scanners' connection IDs. `begin` runs if we win.
     openConnections: async () => {

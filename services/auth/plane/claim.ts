@@ -18,9 +18,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
-import { isConflict } from "../../../shared/broker/errors.ts";
+import { isConflict, isCode } from "../../../shared/broker/errors.ts";
 import { type LedgerStore, type Row, readRow } from "../../../shared/ledger/store.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { toCotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { type ConnectionTuple, PlaneRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { type Liveness, combineLiveness } from "./liveness.ts";
 
@@ -60,6 +60,8 @@ export type HolderTasks = {
 export type ClaimDeps = {
   readonly claimId: string;
   readonly ledger: LedgerStore;
+  /** False while `ledger` is disconnected. A request sent then is lost, and waiting out its timeout delays recovery. */
+  readonly isConnected?: () => boolean;
   readonly connectionLiveness: (tuple: ConnectionTuple) => Promise<Liveness>;
   /** Opens the two connections whose IDs go in the claim row. */
   readonly openConnections: () => Promise<ClaimConnections>;
@@ -81,9 +83,11 @@ export class ScansFailingError extends Error {}
 
 const RETRY_MS = pollInterval(2000);
 const HANDOVER_POLLS = 3;
+const RECONNECT_POLL_MS = 100;
 
 /** Acquires the plane whenever it is free, until stopped. */
 export function maintainClaim(deps: ClaimDeps): Claim {
+  const { isConnected = () => true } = deps;
   const stopping = new AbortController();
   let held = false;
   let lastReported = "";
@@ -104,10 +108,14 @@ export function maintainClaim(deps: ClaimDeps): Claim {
   let pendingRelease: Row<PlaneRow> | undefined;
   const releaseClaim = async (taken: Row<PlaneRow>): Promise<void> => {
     pendingRelease = taken;
-    if (await release(deps, taken)) pendingRelease = undefined;
+    if (isConnected() && (await release(deps, taken))) pendingRelease = undefined;
   };
   const run = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
+      if (!isConnected()) {
+        await pause(RECONNECT_POLL_MS, stopping.signal);
+        continue;
+      }
       let polls = 1;
       try {
         if (pendingRelease !== undefined) await releaseClaim(pendingRelease);
@@ -116,6 +124,8 @@ export function maintainClaim(deps: ClaimDeps): Claim {
         if (end?.kind === "lost" && end.cause instanceof ScansFailingError) polls = HANDOVER_POLLS;
       } catch (cause) {
         report({ kind: "failed", cause });
+        // The timeout was delay enough.
+        if (isCode(cause, ErrorCode.DeadlineExceeded)) polls = 0;
       }
       await pause(polls * (deps.retryMs ?? RETRY_MS), stopping.signal);
     }

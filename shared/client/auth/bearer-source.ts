@@ -194,8 +194,9 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     if (retryAfter !== undefined) {
       waitMs = retryAfter + random() * BACKOFF.baseMs;
       rateLimitedUntil = clock.now() + retryAfter;
-    } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable && failures <= LOCAL_RETRIES) {
-      waitMs = backoffDelay(QUICK_BACKOFF, 0, random);
+    } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable) {
+      const slowRetries = failures - 1 - LOCAL_RETRIES;
+      waitMs = slowRetries < 0 ? backoffDelay(QUICK_BACKOFF, 0, random) : backoff(slowRetries);
       // An auth service that is down explains the rejection.
       brokerRejections = 0;
     } else if (left > 0 && failures <= FAST_RETRIES) {

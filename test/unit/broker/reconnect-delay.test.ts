@@ -1,7 +1,7 @@
 /** Reconnect delays with a fake clock and random source. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createReconnectBackoff } from "../../../shared/broker/connection/reconnect-delay.ts";
+import { createReconnectBackoff, isLocalBroker } from "../../../shared/broker/connection/reconnect-delay.ts";
 
 describe("reconnect backoff", () => {
   test("doubles up to the cap, is chosen once per failure and resets after a stable period", () => {
@@ -28,6 +28,18 @@ describe("reconnect backoff", () => {
     pace.down();
     expect(pace.waitMs()).toBe(100);
     expect(pace.failures()).toBe(0);
+  });
+
+  test("stays short for a while if a local broker is not listening", () => {
+    const backoff = createReconnectBackoff({ random: () => 1 });
+    const delays = Array.from({ length: 32 }, () => {
+      backoff.missedLocally();
+      backoff.failed();
+      return backoff.waitMs();
+    });
+    expect([...new Set(delays)]).toEqual([400, 800, 1600]);
+    expect(isLocalBroker(["nats://127.0.0.1:4222", "localhost", "tls://[::1]:1"])).toBe(true);
+    expect(isLocalBroker(["localhost", "nats://127.0.0.1.example.com"])).toBe(false);
   });
 
   test("jitters between half the ceiling and the ceiling", () => {

@@ -264,6 +264,17 @@ describe("after the broker rejects a token", () => {
     expect(Math.min(...gaps.slice(-5))).toBeGreaterThanOrEqual(15_000);
   });
 
+  test("polls a local exchange quickly while it restarts, and backs off if it stays down", async () => {
+    const rig = rigOf((at) => (at < 1000 ? living(600_000) : away));
+    await expectReady(rig);
+    await rig.clock.to(2000);
+    rig.source.refused({ retryQuickly: true });
+    await rig.clock.to(100_000);
+    const gaps = rig.asked.slice(2).map((at, n) => at - (rig.asked[n + 1] ?? 0));
+    expect(Math.max(...gaps.slice(0, 30))).toBeLessThanOrEqual(400);
+    expect(gaps.slice(30, 33)).toEqual([750, 1500, 3000]);
+  });
+
   test("a stable connection resets the backoff", async () => {
     const rig = rigOf(() => living(600_000));
     await expectReady(rig);
