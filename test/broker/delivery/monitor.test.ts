@@ -2,6 +2,7 @@
 import { type NatsConnection, connect, credsAuthenticator } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { spawnDelivery } from "../../support/delivery-process.ts";
 import { flooder } from "../../support/floods.ts";
 import { tap } from "../../support/probe.ts";
 import { api, dump } from "../../support/raw-jetstream.ts";
@@ -91,6 +92,16 @@ test.each(["delivery", "provisioner"])(
     );
   },
 );
+
+test("a client that publishes faster than the limit is disconnected", OPTIONS, async () => {
+  const more = () => ({ COTAL_DELIVERY_MAX_MESSAGE_RATE: "100" });
+  const strict = spawnDelivery({ state: space.state, url: space.url, more });
+  onTestFinished(() => strict.kill());
+  await strict.ready();
+  const { credential, nc } = await member("fast");
+  await repeatUntilClosed(nc, () => flooder(nc, credential).presence(100));
+  await until("it is logged", () => strict.log().includes("message-rate"));
+});
 
 test("a client that keeps using a wildcard reply subject is disconnected", OPTIONS, async () => {
   const [wild, honest] = [await member("wild"), await member("honest")];
