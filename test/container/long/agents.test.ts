@@ -161,8 +161,8 @@ test("A.07 agents, waiting runs and Serving operations are restored on new volum
   await expectAwaitingApproval(owner, review);
   saved = { review, waiting: await startWaitingRun(owner), completed: await operation("4711") };
   // The operation's deadline must outlast both restores.
-  await project.json("serving", "publish", "builds", "com.example.builds", "--max-wait", "2h");
-  const sending = project.start("serving", "send", "4712", "d670460", "--timeout", "1h", ...callerFiles);
+  await project.json("serving", "publish", "builds", "com.example.builds", "--max-wait", "60m");
+  const sending = project.start("serving", "send", "4712", "d670460", "--timeout", "50m", ...callerFiles);
   await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "pending" }]);
   sending.process.kill("SIGKILL");
   await run(blockWith("operations/backup.md", "spaces cotal backup"));
