@@ -6,7 +6,14 @@ import { agentsOf as managedAgents } from "../../../shared/client/agents/agents.
 import { runsOf } from "../../../shared/client/runs/index.ts";
 import { scratchDirectory } from "../../compat/release.ts";
 import { agentsOf } from "../../support/agents.ts";
-import { POLL, definePersonas, expectReviewCompletes, servingSetup, startReview } from "../../support/compose-team.ts";
+import {
+  POLL,
+  definePersonas,
+  expectCleanDoctor,
+  expectReviewCompletes,
+  servingSetup,
+  startReview,
+} from "../../support/compose-team.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";
 import { expectServingExample } from "../../support/serving/example.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/traffic.ts";
@@ -24,7 +31,7 @@ const LONG_RUN = `const agent = await spawn("coder");
 let done = 0;
 for (let n = 0; n < ${LIFETIMES}; n += 1) {
   await sleep("${LIFETIME_SECONDS}s");
-  if ((await turn(agent, { name: "report" })).status === "done") done += 1;
+  if ((await turn(agent, { name: "report" })).status === "done") { done += 1; }
 }
 cotal.output(done);`;
 
@@ -61,8 +68,13 @@ test("A.05 traffic, agents, runs and Serving continue through ten lifetimes of e
   const { runId } = await runsOf(owner).start({ source: LONG_RUN });
 
   for (let n = 0; n < LIFETIMES; n += 1) {
-    const operation = project.json("serving", "send", `build-${n}`, "d670460", ...callerFiles);
-    await Promise.all([operation, traffic.waitForAcks(5), sleep(LIFETIME_SECONDS * 1000)]);
+    const lifetime = sleep(LIFETIME_SECONDS * 1000);
+    // A reconnect can fail a request that is in flight, so requests are retried.
+    await expect
+      .poll(() => project.json("serving", "send", `${5000 + n}`, "d670460", ...callerFiles), POLL)
+      .toBeDefined();
+    await traffic.waitForAcks(5);
+    await lifetime;
   }
 
   expect.soft(await oldConnections()).toEqual([]);
@@ -74,8 +86,8 @@ test("A.05 traffic, agents, runs and Serving continue through ten lifetimes of e
     .poll(() => runsOf(owner).get(runId), POLL)
     .toMatchObject({ state: "completed", stopping: false, output: LIFETIMES });
   await expect.poll(() => owner.history("builds"), POLL).toHaveLength(LIFETIMES + 1);
-  expect(compare(await traffic.settle(() => readBackIds(member)))).toMatchObject(NOTHING_LOST);
-  await project.shell("docker compose run --rm --no-deps cli doctor");
+  expect(compare(await traffic.settle(() => vi.waitFor(() => readBackIds(member), POLL)))).toMatchObject(NOTHING_LOST);
+  await expectCleanDoctor(project);
 });
 
 test("no alert fired, and no container restarted or logged an error", async () => {
