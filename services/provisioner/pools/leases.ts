@@ -26,6 +26,7 @@ export type WorkerCall = {
   readonly worker: NonNullable<LeaseRow["worker"]>;
   /** Leases that this process has granted and not yet committed, by subject. */
   readonly granted: LRUCache<string, LeaseRow>;
+  readonly acknowledge: (ackSubject: string) => void;
 };
 
 const deadlineFor = ({ settings }: WorkerCall, workExpiry: number): number =>
@@ -98,6 +99,7 @@ export async function commitResult(call: WorkerCall, commit: Commit): Promise<Ve
   const mayCommit = row !== undefined && isValid(call, commit, row);
   const result = await (mayCommit ? pool.settle(commit.item, row, commit.outcome) : pool.readResult(commit.item));
   if (result === undefined) return refusal(call, commit, row);
+  if (mayCommit && row.ackSubject !== undefined) call.acknowledge(row.ackSubject);
   return isSameLease(call, commit, result) ? { state: result.state } : alreadyEnded(result);
 }
 

@@ -13,7 +13,6 @@ import { poolConsumer } from "../../../shared/broker/journal/consumers.ts";
 import { createFact, parseEntry, readFact } from "../../../shared/broker/journal/facts.ts";
 import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
 import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { AckBody } from "../../../shared/protocol/base/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { bucketStream } from "../../../shared/protocol/base/names.ts";
 import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
@@ -102,13 +101,12 @@ export class Pool {
     return readFact(this.journal, this.subjects.result(key), WorkFact);
   }
 
-  /** Stores the outcome of a lease and acknowledges its delivery. Returns the result that was stored first. */
+  /** Stores the outcome of a lease and notifies the submitter. Returns the result that was stored first. */
   async settle(key: string, lease: LeaseRow, outcome: GoalOutcome): Promise<WorkFact> {
     const { journal } = this;
-    const { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker, ackSubject } = lease;
+    const { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker } = lease;
     const proposed = { v, fingerprint, sourceSeq, acceptedAt, fencingToken, worker, ts: Date.now(), ...outcome };
     const result = await createFact(journal, this.subjects.result(key), WorkFact, proposed);
-    if (ackSubject !== undefined) journal.store.publish(ackSubject, AckBody.Ack);
     if (result === proposed) journal.hooks.onItemFinished(result.state);
     const { endpoint, pool: command } = this.ref;
     const ref = submissionOfItem(endpoint, key);

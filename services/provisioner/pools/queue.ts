@@ -5,7 +5,7 @@ import { newInbox } from "../../../shared/broker/connection/inbox.ts";
 import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
 import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
 import { consumerDrift, ensureConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
+import { jsApi, AckBody, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { TakeArgs } from "../../../shared/protocol/pool/commands.ts";
 import { MAX_ITEM_BYTES } from "../../../shared/protocol/pool/records.ts";
@@ -15,6 +15,8 @@ import { differs } from "../check/finding.ts";
 const MAX_PULL_BYTES = MAX_ITEM_BYTES + 4096;
 /** Extra time for the broker to report the end of a pull. */
 const GRACE_MS = 1000;
+/** See `createAcknowledger`. */
+const HOLD = { aboveBacklog: 1000, ms: 100 };
 
 /** Counts the unfinished items. Throws if the consumer's settings were changed, because the count may then be wrong. */
 export async function readDepth(nc: NatsConnection, spec: ConsumerSpec): Promise<number> {
@@ -48,4 +50,25 @@ export function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs 
     const pull = { batch: max, max_bytes: MAX_PULL_BYTES, no_wait: true, expires: waitMs * 1e6 };
     nc.publish(jsApi.next(spec.stream, spec.name), JSON.stringify(pull), { reply: inbox });
   });
+}
+
+/**
+ * Returns the function that acknowledges a delivery. When a pull starts at the stream's first message, the broker scans
+ * all subjects that match the consumer, and each item has its own. A pool with a large backlog therefore holds back its
+ * latest acknowledgement briefly, so that an earlier message is still there for the next pull.
+ */
+export function createAcknowledger(nc: NatsConnection): (ackSubject: string) => void {
+  const held = new Map<string, { readonly ackSubject: string; readonly timer: NodeJS.Timeout }>();
+  const release = (consumer: string): void => {
+    const last = held.get(consumer);
+    held.delete(consumer);
+    if (last !== undefined && !nc.isClosed() && !nc.isDraining()) nc.publish(last.ackSubject, AckBody.Ack);
+  };
+  return (ackSubject) => {
+    const { consumer = "", pending = 0 } = parseAck(ackSubject) ?? {};
+    if (pending <= HOLD.aboveBacklog) return nc.publish(ackSubject, AckBody.Ack);
+    const timer = held.get(consumer)?.timer.refresh() ?? setTimeout(release, HOLD.ms, consumer).unref();
+    release(consumer);
+    held.set(consumer, { ackSubject, timer });
+  };
 }

@@ -10,7 +10,7 @@ import { readArgs } from "../../../shared/serve/payloads.ts";
 import { type Journal, authorize } from "../journal/context.ts";
 import { type WorkerCall, commitResult, grantLease, renewLease } from "./leases.ts";
 import { Pool } from "./pool.ts";
-import { pullItems, readDepth } from "./queue.ts";
+import { pullItems, readDepth, createAcknowledger } from "./queue.ts";
 
 /** Each can hold up to 256 KiB. */
 const MAX_REMEMBERED_ANSWERS = 64;
@@ -19,6 +19,7 @@ const MAX_REMEMBERED_LEASES = 2048;
 export function workerCommands(journal: Journal): (subject: EndpointRequestSubject, args: unknown) => Promise<unknown> {
   const recent = new LRUCache<string, Promise<TakeAnswer>>({ max: MAX_REMEMBERED_ANSWERS });
   const granted: WorkerCall["granted"] = new LRUCache({ max: MAX_REMEMBERED_LEASES });
+  const acknowledge = createAcknowledger(journal.store);
 
   const take = async (call: WorkerCall, args: TakeArgs): Promise<TakeAnswer> => {
     // Only verifies the consumer's settings.
@@ -33,7 +34,7 @@ export function workerCommands(journal: Journal): (subject: EndpointRequestSubje
   return async (subject, input) => {
     const schema = subject.command === WorkerCommand.Commit ? CommitArgs : leaseSchema(input);
     const args = readArgs(schema, input) as ReturnType<typeof schema.parse>;
-    const call = { ...(await authorizeWorker(journal, subject, args.pool)), granted };
+    const call = { ...(await authorizeWorker(journal, subject, args.pool)), granted, acknowledge };
     if ("results" in args) return { verdicts: await Promise.all(args.results.map((each) => commitResult(call, each))) };
     if ("renew" in args) return { verdicts: await Promise.all(args.renew.map((each) => renewLease(call, each))) };
     return take(call, args);
@@ -46,7 +47,7 @@ async function authorizeWorker(
   journal: Journal,
   subject: EndpointRequestSubject,
   name: string,
-): Promise<Omit<WorkerCall, "granted">> {
+): Promise<Pick<WorkerCall, "pool" | "settings" | "worker">> {
   const { endpoint } = subject;
   const capability = workerCapability(endpoint);
   if ((await authorize(journal, { ...subject, id: "" }, capability)) === undefined) {
