@@ -84,6 +84,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       summary: "List, add or remove personas",
       load: async () => (await import("./commands/persona.ts")).registerPersona,
     },
+    {
+      name: "manager",
+      summary: "Run your agents on this machine, in a shared space",
+      load: async () => (await import("./commands/manager.ts")).registerManager,
+    },
   ],
   "Connect AI agents": [
     {

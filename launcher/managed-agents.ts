@@ -6,7 +6,12 @@ import { parseJson } from "../shared/protocol/base/json.ts";
 import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
 
 /** The launcher drops all other `COTAL_MANAGER_*` variables. */
-const USER_SETTINGS = ["COTAL_MANAGER_CAPACITY", "COTAL_MANAGER_WORKSPACE", "COTAL_MANAGER_PERSONAS"];
+const USER_SETTINGS = [
+  "COTAL_MANAGER_CAPACITY",
+  "COTAL_MANAGER_EXECUTION",
+  "COTAL_MANAGER_WORKSPACE",
+  "COTAL_MANAGER_PERSONAS",
+];
 const GRACE_MS = 3000;
 
 export function userManagerSettings(): Record<string, string> {

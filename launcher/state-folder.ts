@@ -45,6 +45,8 @@ export function planePaths(state: string) {
     /** The manager's data directory, and in it the personas that `cotal team up` installs. */
     managed: (space: string) => join(state, "spaces", space, "managed"),
     installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),
+    /** The data directory of `cotal manager`. */
+    remoteManager: (space: string, name: string) => join(state, "spaces", space, "remote", name),
     remembered: join(state, "plane.json"),
   } as const;
 }

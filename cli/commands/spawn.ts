@@ -23,7 +23,7 @@ export function registerSpawn(program: Command): void {
     .option("--variant <variant>", "override the persona's model variant")
     .option("--join <channels>", "more channels to read and post in, separated by commas", parseCommaList)
     .option("--worktree <name>", "work in a separate Git worktree, on the branch cotal/NAME")
-    .option("--on <instance>", "the manager to run on (default: the one with the most free capacity)")
+    .option("--on <manager>", "name or id of the manager to run on (default: the one with the most free capacity)")
     .option("--id <key>", "idempotency key: repeating the command with the same key starts no second agent");
   handle<SpawnOptions>(command, spawn);
 }

@@ -34,7 +34,8 @@ export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): P
   for (const [count, noun, problem, command] of counts) {
     if (count > 0) findings.push(warning(`${plural(count, noun)} ${problem}`, `see why with cotal ${command}`));
   }
-  if (managers.every(({ agents, capacity }) => agents >= capacity)) {
+  const hosts = managers.filter(({ execution }) => execution !== "none");
+  if (hosts.length > 0 && hosts.every(({ agents, capacity }) => agents >= capacity)) {
     findings.push(warning("every manager is full", "despawn agents, or raise COTAL_MANAGER_CAPACITY"));
   }
   return findings;

@@ -29,6 +29,7 @@ const SLOW = [
   "test/broker/broker/store-upgrade.test.ts",
   "test/broker/client/evictions.test.ts",
   "test/broker/delivery/{mediated-hostile,reload,status}.test.ts",
+  "test/broker/manager/remote.test.ts",
   "test/broker/endpoint/{capabilities,own-endpoints-auth,user-services}.test.ts",
   "test/broker/provisioner/{hostile,space}.test.ts",
   "test/broker/runner/agent-tools.test.ts",

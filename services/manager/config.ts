@@ -1,6 +1,6 @@
 /** Settings of the manager. */
 import { type SettingValues, setting } from "../../shared/daemon/config.ts";
-import { line, wholeNumber } from "../../shared/daemon/settings.ts";
+import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/settings.ts";
 import { defineServiceConfig } from "../../shared/service/config.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
@@ -40,6 +40,19 @@ const SETTINGS = {
     schema: line.optional(),
     doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 20999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
+  }),
+  execution: setting<"local" | "none" | undefined>({
+    env: "COTAL_MANAGER_EXECUTION",
+    schema: oneOf(["local", "none"]).optional(),
+    doc: "With `none`, this manager runs no agents and only forwards requests to other managers. It is fixed at the first start with a data directory, where the default is `local`.",
+    example: "none",
+  }),
+  retire: setting({
+    env: "COTAL_MANAGER_RETIRE",
+    schema: onOff,
+    default: false,
+    doc: "Ends this manager's agents for good and exits, without serving requests. Stop the manager first.",
+    example: "true",
   }),
   capacity: setting({
     env: "COTAL_MANAGER_CAPACITY",

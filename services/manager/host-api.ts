@@ -6,6 +6,7 @@
  */
 import { z } from "zod";
 import * as shape from "../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
 import { AttachAnswer } from "../../shared/protocol/signed/attach-contract.ts";
 import { HandleHolder } from "../../shared/protocol/signed/handles.ts";
@@ -53,10 +54,17 @@ export type HostArgs<N extends Operation> = z.infer<(typeof OPERATIONS)[N][0]>;
 export type HostResult<N extends Operation> = z.infer<(typeof OPERATIONS)[N][1]>;
 export type HostApi = { readonly [N in Operation]: (args: HostArgs<N>) => Promise<HostResult<N>> | HostResult<N> };
 
-export const isOperation = (name: string): name is Operation => Object.hasOwn(OPERATIONS, name);
+export const OPERATION_NAMES = Object.keys(OPERATIONS) as Operation[];
 
-export const parseHostArgs = <N extends Operation>(name: N, args: unknown): HostArgs<N> =>
-  OPERATIONS[name][0].parse(args) as HostArgs<N>;
+/** Validates a `peer` request and passes it to `run`. */
+export async function runHostOperation(
+  run: <N extends Operation>(name: N, args: HostArgs<N>) => unknown,
+  { operation, args }: z.infer<typeof shape.PeerArgs>,
+): Promise<z.infer<typeof shape.PeerAnswer>> {
+  const name = OPERATION_NAMES.find((known) => known === operation);
+  if (name === undefined) throw notExecuted(ErrorCode.Unimplemented, "unknown operation", "upgrade this manager");
+  return { result: await run(name, OPERATIONS[name][0].parse(args)) };
+}
 
 export const parseHostResult = <N extends Operation>(name: N, result: unknown): HostResult<N> =>
   OPERATIONS[name][1].parse(result) as HostResult<N>;

@@ -7,52 +7,36 @@
  * 2. Agents are stopped only when the process shuts down. If the space is merely reopened, they are adopted again.
  */
 import { randomBytes } from "node:crypto";
-import { setMaxListeners } from "node:events";
-import { join, resolve } from "node:path";
-import type { NatsConnection } from "@nats-io/transport-node";
-import { pollInterval } from "../../shared/async/timings.ts";
-import { pause } from "../../shared/async/wait.ts";
-import { createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
+import { readPools } from "../../shared/client/goals/pools.ts";
 import { callOn } from "../../shared/client/rpc/caller.ts";
-import { type Rail, createRail } from "../../shared/client/rpc/rail.ts";
-import { watchDenials } from "../../shared/client/session/denials.ts";
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
 import { Plane } from "../../shared/protocol/base/subjects.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { serveAndRegister } from "../../shared/service/endpoint.ts";
-import { type ServiceInstance, joinWithoutKeys, summarise } from "../../shared/service/join.ts";
+import { summarise } from "../../shared/service/join.ts";
 import { createLiveness } from "../../shared/service/liveness.ts";
-import { agentIdentities } from "../../shared/service/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/service/run.ts";
 import type { SpaceScope } from "../../shared/service/scope.ts";
-import { FIRST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
-import { tryLock } from "../../shared/trust/file-lock.ts";
-import { readOrCreateUid } from "../../shared/trust/folder.ts";
+import { attachHandlers } from "./attach/command.ts";
+import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
+import { attachOperation } from "./attach/sessions.ts";
 import type { ManagerSettings } from "./config.ts";
-import { shuttingDownError } from "./errors.ts";
-import { agentFiles } from "./host/agent-files.ts";
+import type { HostApi } from "./host-api.ts";
+import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
-import type { HostContext } from "./host/context.ts";
+import { hostContext } from "./host/context.ts";
+import { REPAIR_MS, SAMPLE_MS, repeat } from "./host/maintenance.ts";
 import { hostOperations } from "./host/operations.ts";
-import { agentUsers } from "./host/users.ts";
-import { createCatalog } from "./personas/catalog.ts";
+import { type JoinedSpace, joinSpace } from "./join-space.ts";
+import { operationsWithoutExecution } from "./no-execution.ts";
+import { remoteHandlers } from "./relay/commands.ts";
 import type { RoutingContext } from "./routing/access.ts";
+import { authorityClient } from "./routing/authorities.ts";
 import { despawnChildren, managerHandlers } from "./routing/commands.ts";
 import { createFleet } from "./routing/fleet.ts";
 import { orphanRepair } from "./routing/orphans.ts";
-import { type SharedState, sharedState } from "./shared-state.ts";
+import { retireStrandedAgents } from "./routing/remotes.ts";
 import type { Telemetry } from "./telemetry.ts";
-import { attachHandlers } from "./attach/command.ts";
-import { sessionGrants } from "./attach/grants.ts";
-import { attachOperation } from "./attach/sessions.ts";
-import { activateOnDemand } from "./host/activator.ts";
-import { readPools } from "../../shared/client/goals/pools.ts";
 
-const SAMPLE_MS = pollInterval(5000);
-const REPAIR_MS = pollInterval(40_000);
 const MAX_REQUEST_BYTES = 256 * 1024;
 
 export async function openSpace(
@@ -60,19 +44,29 @@ export async function openSpace(
   templates: ManagerSettings,
   telemetry: Telemetry,
 ): Promise<OpenedSpace> {
-  const settings = settingsFor(scope.space, templates);
   const onDisconnect: (() => void)[] = [];
-  const instance = await joinWithoutKeys(scope, "supervisor", {
-    instanceId: lockInstance(scope, settings.data),
-    onFrontStatus: ({ type }) => {
-      if (type === "down") for (const listener of onDisconnect) listener();
-    },
-  });
-  const routing = startHosting(scope, instance, sharedState(instance.store.nc, scope.space), settings, telemetry);
+  const joined = await joinSpace(scope, templates, () => onDisconnect.forEach((listener) => listener()));
+  const { settings, runsAgents, instance, rail, services } = joined;
+  const routing: RoutingContext = {
+    ...services,
+    fleet: createFleet(services, () => local, rail),
+    authorities: authorityClient(callOn(rail)),
+    systemOwner: instance.me.principal.owner,
+    workspace: runsAgents ? settings.workspace : undefined,
+  };
+  const sessions = sessionGrants(routing, callOn(rail), instance.me.uid);
+  const local = runsAgents
+    ? startHosting(scope, joined, routing, sessions, telemetry)
+    : operationsWithoutExecution(services.executor.instanceId);
+  void repeat(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Manager,
-    handlers: { ...managerHandlers(routing), ...attachHandlers(routing) },
-    lane: (command) => (command === "peer" ? "peers" : "clients"),
+    handlers: {
+      ...managerHandlers(routing),
+      ...attachHandlers(routing),
+      ...remoteHandlers(routing, { ...services, sessions }),
+    },
+    lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,
   });
   scope.onStop(served.stop);
@@ -90,70 +84,29 @@ export async function openSpace(
   return { summary: { ...summarise(instance), workspace: settings.workspace, personas: settings.personas } };
 }
 
-function settingsFor(space: string, templates: ManagerSettings): ManagerSettings {
-  const fill = (template: string): string => template.replaceAll("{space}", space);
-  const workspace = resolve(fill(templates.workspace));
-  const personas = resolve(workspace, fill(templates.personas));
-  const port = FIRST_EXCHANGE_PORT + templates.spaces.indexOf(space);
-  const exchange = fill(templates.exchange).replace("{port}", String(port));
-  return { ...templates, workspace, personas, data: resolve(fill(templates.data)), exchange };
-}
-
-/** Returns the instance id. */
-function lockInstance(scope: SpaceScope, data: string): string {
-  const release = tryLock(join(data, "lock"));
-  if (release === undefined) {
-    throw notExecuted(
-      ErrorCode.Conflict,
-      `another manager is using ${data}`,
-      "give each manager its own COTAL_MANAGER_DATA",
-    );
-  }
-  scope.onClose(release);
-  return readOrCreateUid(join(data, "instance"));
-}
-
 /** Recovers the stored agents and starts the background work. */
 function startHosting(
   scope: SpaceScope,
-  instance: ServiceInstance,
-  state: SharedState,
-  settings: ManagerSettings,
+  { settings, services, rail }: JoinedSpace,
+  routing: RoutingContext,
+  sessions: SessionGrants,
   telemetry: Telemetry,
-): RoutingContext {
-  const { space, servers, log } = scope;
-  const { instanceId, epoch } = instance.incarnation;
-  const rail = railOf(space, instance);
-  const closing = new AbortController();
-  setMaxListeners(0, closing.signal);
-  const context: HostContext = {
-    ...settings,
-    space,
-    servers,
-    log,
-    state,
+): HostApi {
+  const context = hostContext(settings, {
+    ...services,
     telemetry,
-    executor: { instanceId, processEpoch: epoch },
-    files: agentFiles(settings.data, log),
-    users: settings.homes === undefined ? undefined : agentUsers(resolve(settings.homes)),
-    catalog: createCatalog([join(settings.data, "personas"), settings.personas], state),
-    identities: agentIdentities(callOn(rail)),
-    checkpoints: createCheckpoints({ call: callOn(rail), endpoint: EndpointName.Manager, instanceId, epoch }),
-    onceOnline: presenceWatch(instance.front.nc, space),
     despawnChildren: (parent) => despawnChildren(routing, parent),
-    closing: closing.signal,
-  };
-  const agents = hostAgents(context);
-  const grants = sessionGrants(context, callOn(rail));
-  const attach = attachOperation(scope, instance.me.uid, agents, grants);
-  const routing = { ...context, fleet: createFleet(context, { ...hostOperations(context, agents), attach }, rail) };
-  scope.onStop(() => {
-    closing.abort(shuttingDownError());
-    context.checkpoints.close();
-    return agents.close(scope.signal.aborted ? "stop" : "keep");
   });
+  const agents = hostAgents(context);
+  const { attach, closed } = attachOperation(
+    (login) => scope.connectForTask("attach", login, login.reconnect),
+    agents,
+    sessions,
+  );
+  scope.onStop(() => agents.close(scope.signal.aborted ? "stop" : "keep"));
+  scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(rail)));
-  void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing.fleet));
+  void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing));
   void repeat(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
@@ -161,29 +114,5 @@ function startHosting(
     );
     return agents.settleLaunches();
   });
-  return routing;
-}
-
-function railOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): Rail {
-  const name = me.principal.actor;
-  return createRail({ nc, space, caller: me, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
-}
-
-function presenceWatch(nc: NatsConnection, space: string): HostContext["onceOnline"] {
-  return (who, listener) => {
-    const subject = kvKey(spaceNames(space).bucket.presence, dotForm(who));
-    const subscription = nc.subscribe(subject, { max: 1, callback: (error) => void (error === null && listener()) });
-    return () => subscription.unsubscribe();
-  };
-}
-
-async function repeat({ closing, log }: HostContext, intervalMs: number, task: () => Promise<void>): Promise<void> {
-  while (!closing.aborted) {
-    try {
-      await task();
-    } catch (err) {
-      if (!closing.aborted) log.warn("Periodic maintenance failed; retrying later", { err });
-    }
-    await pause(intervalMs, closing);
-  }
+  return { ...hostOperations(context, agents), attach };
 }

@@ -10,6 +10,7 @@ import { parseJson } from "../../shared/protocol/base/json.ts";
 import { spaceNames } from "../../shared/protocol/base/names.ts";
 import { type Caller, EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
 import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/protocol/ledger/agent-rows.ts";
+import { AuthorityRow, authorityKey } from "../../shared/protocol/ledger/authority-rows.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { RegistrationStatus } from "../../shared/protocol/ledger/service-rows.ts";
@@ -22,7 +23,10 @@ export type SharedRow<T> = {
 
 const PAGE_SIZE = 500;
 
-const PersonasRow = z.object({ v: z.literal(1), personas: z.array(z.object({ name: z.string(), text: z.string() })) });
+export const PersonasRow = z.object({
+  v: z.literal(1),
+  personas: z.array(z.object({ name: z.string(), text: z.string() })),
+});
 
 export type SharedState = {
   readonly name: (owner: string, name: string) => SharedRow<NameRow>;
@@ -32,11 +36,20 @@ export type SharedState = {
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping. */
   readonly managers: () => Promise<string[]>;
+  /** Returns `undefined` for a manager of the space itself. */
+  readonly remote: (instanceId: string) => Promise<AuthorityRow | undefined>;
+  /** Includes those that were removed. */
+  readonly remotes: () => Promise<AuthorityRow[]>;
   readonly epochOf: (caller: Caller) => Promise<number>;
   /** False if a managed agent started the run, or the run has been retired. */
   readonly isUsersRun: (run: Caller) => Promise<boolean>;
   /** Returns `undefined` if the lifecycle has been retired. */
   readonly capabilitiesOf: (caller: Caller) => Promise<readonly string[] | undefined>;
+};
+
+/** The part that hosting agents needs. A remote manager gets it through `relay`. */
+export type HostState = Pick<SharedState, "name" | "launch" | "hasResult"> & {
+  readonly personas: (owner: string) => Pick<ReturnType<SharedState["personas"]>, "read">;
 };
 
 export function sharedState(store: NatsConnection, space: string): SharedState {
@@ -62,7 +75,19 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
 
   return {
     name: (owner, name) => row(NameRow, nameKey(owner, name)),
-    heldNames: heldNameReader(store, records),
+    heldNames: rowLister(
+      store,
+      records,
+      "epname",
+      NameRow.refine(({ state }) => state !== "released"),
+    ),
+    remote: (instanceId) => row(AuthorityRow, authorityKey(instanceId)).read(),
+    remotes: rowLister(
+      store,
+      records,
+      "authority",
+      AuthorityRow.refine(({ endpoint }) => endpoint === EndpointName.Manager),
+    ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
     hasResult: async ({ caller: { principal, uid }, goalId }) =>
       (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
@@ -80,17 +105,22 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
   };
 }
 
-/** Released names are never deleted, so each call reads only the rows that have changed since the last one. */
-function heldNameReader(store: NatsConnection, bucket: string): SharedState["heldNames"] {
-  const held = new Map<string, NameRow>();
+/** Lists the rows that match `schema`. None is ever deleted, so each call reads only those that have changed. */
+function rowLister<T>(
+  store: NatsConnection,
+  bucket: string,
+  kind: "epname" | "authority",
+  schema: z.ZodType<T>,
+): () => Promise<T[]> {
+  const held = new Map<string, T>();
   const serially = pLimit(1);
   let cursor = 1;
   return () =>
     serially(async () => {
-      const request = { filter: recordFilter("epname"), cursor, limit: PAGE_SIZE };
+      const request = { filter: recordFilter(kind), cursor, limit: PAGE_SIZE };
       for await (const { key, data, seq } of allRows(store, bucket, request)) {
-        const row = NameRow.safeParse(parseJson(data)).data;
-        if (row === undefined || row.state === "released") held.delete(key);
+        const row = schema.safeParse(parseJson(data)).data;
+        if (row === undefined) held.delete(key);
         else held.set(key, row);
         cursor = seq + 1;
       }

@@ -12,6 +12,18 @@ export type Telemetry = {
   readonly ended: (state: FinalState) => void;
 };
 
+const ignore = (): void => undefined;
+
+/** For a manager that nothing scrapes. */
+export const NO_TELEMETRY: Telemetry = {
+  sample: ignore,
+  spawned: ignore,
+  detached: ignore,
+  outputDropped: ignore,
+  crashed: ignore,
+  ended: ignore,
+};
+
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
   const { prefix } = metrics;
   const running = metrics.gauge({

@@ -64,6 +64,8 @@ export type ServeOptions = {
   readonly nc: NatsConnection;
   /** Selects the connection that subscribes to a command (default `nc`). One JWT fits only so many subjects. */
   readonly connectionFor?: (command: string) => NatsConnection;
+  /** Subscribes on this route only. */
+  readonly onlyRoute?: EndpointRequestSubject["route"];
   readonly space: string;
   readonly endpoint: string;
   readonly instanceId: string;
@@ -183,6 +185,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
   const subscriptions = [...called.map(([name]) => name), DESCRIBE].flatMap((command) =>
     subjects
       .serve(endpoint, instanceId, command)
+      .filter(({ route }) => route === (options.onlyRoute ?? route))
       .map(({ subject, queue }) =>
         connectionFor(command).subscribe(subject, { callback: onMessage, ...(queue === undefined ? {} : { queue }) }),
       ),

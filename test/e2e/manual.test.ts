@@ -119,7 +119,7 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
       return launcher.expectOutput("Ctrl-C");
     }
     if (script.endsWith("# keeps running")) {
-      const program = shell(`exec ${script}`);
+      const program = shell(`exec ${script.replace(/^npx cotal/, 'node "$CLI"')}`);
       background.push(program);
       return program.expectOutput("Ready");
     }

@@ -7,6 +7,7 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
   const sockets = new Set<Socket>();
   let stalled: { readonly to: Socket; readonly chunk: Buffer }[] | undefined;
   let forwarded = "";
+  let isBlocked = false;
   const forward = (from: Socket, to: Socket): void => {
     sockets.add(from);
     from.on("data", (chunk: Buffer) => {
@@ -21,6 +22,7 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     });
   };
   const server = createServer({ noDelay: true }, (client) => {
+    if (isBlocked) return void client.destroy();
     const broker = connect({ port: brokerPort, host: "127.0.0.1", noDelay: true });
     forward(client, broker);
     forward(broker, client);
@@ -39,6 +41,12 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     url: `nats://127.0.0.1:${(server.address() as AddressInfo).port}`,
     /** Closes the current connections and discards stalled traffic. New connections are accepted. */
     cut,
+    /** While blocked, every connection is closed. */
+    block: (blocked: boolean): void => {
+      isBlocked = blocked;
+      if (blocked) cut();
+    },
+    connections: (): number => sockets.size / 2,
     /** Buffers traffic in both directions until `resume`. */
     stall: (): void => {
       stalled = [];

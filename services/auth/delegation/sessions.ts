@@ -34,11 +34,9 @@ import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/trust/a
 import { denied } from "../managed/delegator.ts";
 import { retryLedgerConflicts } from "../plane/dependencies.ts";
 import { disconnectHolders } from "../plane/disconnect.ts";
-import { checkManager } from "../plane/managers.ts";
+import { isServing } from "../plane/managers.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
-import { readAuthority } from "../../../shared/ledger/authority/records.ts";
-import { EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 
 type FinalState = Exclude<SessionRow["state"], "issuing" | "active">;
 
@@ -110,20 +108,6 @@ async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, m
   }
   if (await isServing(deps, holder.principal.owner, grant)) return;
   throw notExecuted(ErrorCode.Unavailable, "the agent's manager is starting or has restarted", "try again shortly");
-}
-
-async function isServing(
-  deps: DelegationDeps,
-  owner: string,
-  { instanceId, epoch }: SessionRow["serving"],
-): Promise<boolean> {
-  const remote = (await readAuthority(deps.ledger, instanceId))?.value;
-  if (remote !== undefined) {
-    const gate = await readRow(deps.ledger, "auth", endpointKey.gate(remote.endpoint, instanceId), EndpointGateRow);
-    return remote.owner === owner && gate?.value.state === "open" && gate.value.processEpoch === epoch;
-  }
-  const found = await checkManager(deps, owner, instanceId);
-  return found.ok && found.manager.epoch === epoch;
 }
 
 /** For either party or the operator. Does nothing if the session is unknown, closed, or not on the manager `servedBy`. */

@@ -8,7 +8,7 @@
 import { hash } from "node:crypto";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { AUTHORITY_ENDED } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { Face } from "../../../shared/protocol/endpoint/views.ts";
@@ -95,7 +95,7 @@ function errorResponse(thrown: unknown): FaceResponse {
   const error = toCotalError(thrown);
   // The listener's error handler logs internal errors and responds.
   if (error.code === ErrorCode.Internal) throw thrown;
-  return { ...refusalOf(error), ...(error.details.some(({ kind }) => kind === AUTHORITY_ENDED) && { status: 410 }) };
+  return { ...refusalOf(error), ...(hasAuthorityEnded(error) && { status: 410 }) };
 }
 
 const MALFORMED = refuse({

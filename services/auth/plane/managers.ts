@@ -9,6 +9,7 @@
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
+import { readAuthority } from "../../../shared/ledger/authority/records.ts";
 import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
 import { readHead } from "../../../shared/ledger/transitions.ts";
 import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
@@ -123,4 +124,19 @@ export async function selectManager(
   if (available.length > 1) return { ok: false, refusal: SelectionRefusal.Ambiguous };
   if (only !== undefined) return { ok: true, manager: only };
   return { ok: false, refusal: own.length > 0 ? SelectionRefusal.OwnUnavailable : SelectionRefusal.None };
+}
+
+/** Whether this process of a manager, remote or not, may serve the owner's attach sessions. */
+export async function isServing(
+  deps: ManagerDeps,
+  owner: string,
+  { instanceId, epoch }: Pick<Manager, "instanceId" | "epoch">,
+): Promise<boolean> {
+  const remote = (await readAuthority(deps.ledger, instanceId))?.value;
+  if (remote !== undefined) {
+    const gate = await readRow(deps.ledger, "auth", endpointKey.gate(remote.endpoint, instanceId), EndpointGateRow);
+    return remote.owner === owner && gate?.value.state === "open" && gate.value.processEpoch === epoch;
+  }
+  const found = await checkManager(deps, owner, instanceId);
+  return found.ok && found.manager.epoch === epoch;
 }

@@ -9,6 +9,7 @@ import type { Call } from "../../../shared/client/rpc/caller.ts";
 import { retryTransient } from "../../../shared/client/rpc/transient.ts";
 import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
 import { EndpointName, endpointSubjects } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Executor } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { Anchor } from "../../../shared/protocol/signed/anchors.ts";
 import {
   DELEGATION_CLUSTER,
@@ -20,19 +21,21 @@ import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
 import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
 import { signArtifact } from "../../../shared/trust/artifacts.ts";
 import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
-import type { HostContext } from "../host/context.ts";
+import type { RoutingContext } from "../routing/access.ts";
 import { WINDOW_FRAMES } from "./relay.ts";
 
 export type SessionGrants = {
-  readonly sign: (holder: HandleHolder) => Promise<SessionGrant>;
-  readonly redeem: (args: SessionOpenArgs) => Promise<SessionOpenAnswer>;
+  /** `executor` is the manager that will serve the session, by default this one. */
+  readonly sign: (holder: HandleHolder, executor?: Executor) => Promise<SessionGrant>;
+  /** `servingUid` is the lifecycle under which the serving key was recorded. */
+  readonly redeem: (args: SessionOpenArgs) => Promise<SessionOpenAnswer & { readonly servingUid: string }>;
   /** Never rejects. If it fails, the auth service closes the session when it expires or this manager stops. */
   readonly close: (grant: SessionGrant) => Promise<void>;
 };
 
 const CLOSE_RETRY_MS = 300_000;
 
-export function sessionGrants(context: HostContext, call: Call): SessionGrants {
+export function sessionGrants(context: RoutingContext, call: Call, servingUid: string): SessionGrants {
   const { state, closing, log } = context;
   addBuiltinEndpoint(EndpointName.Auth, DELEGATION_CLUSTER);
   const request = async (command: string, args: object): Promise<unknown> =>
@@ -41,9 +44,12 @@ export function sessionGrants(context: HostContext, call: Call): SessionGrants {
   // Concurrent requests would each register a key.
   const serially = pLimit(1);
   return {
-    sign: (holder) =>
+    sign: (holder, executor = context.executor) =>
       serially(async () => {
-        const body = unsignedGrant(context, { ...holder, epoch: await state.epochOf(callerOf(holder)) });
+        const body = unsignedGrant(context.space, executor, {
+          ...holder,
+          epoch: await state.epochOf(callerOf(holder)),
+        });
         if (signer === undefined || signer.anchor.validTo < body.exp) {
           const key = newKey("user");
           signer = { key, anchor: Anchor.parse(await request("session-signer", { publicKey: key.publicKey })) };
@@ -52,15 +58,15 @@ export function sessionGrants(context: HostContext, call: Call): SessionGrants {
       }),
     redeem: async (args) => {
       try {
-        return SessionOpenAnswer.parse(await request("session-open", args));
+        return { ...SessionOpenAnswer.parse(await request("session-open", args)), servingUid };
       } catch (thrown) {
         // The operator may have revoked the key.
         if (refusalReason(thrown) !== undefined) signer = undefined;
         throw thrown;
       }
     },
-    close: async ({ sessionId }) => {
-      await retryTransient(() => request("session-close", { sessionId }), closing, CLOSE_RETRY_MS).catch(
+    close: async ({ sessionId, instanceId: servedBy }) => {
+      await retryTransient(() => request("session-close", { sessionId, servedBy }), closing, CLOSE_RETRY_MS).catch(
         (err: unknown) => {
           if (!closing.aborted) log.warn("Could not close a session; it will expire instead", { sessionId, err });
         },
@@ -70,7 +76,8 @@ export function sessionGrants(context: HostContext, call: Call): SessionGrants {
 }
 
 function unsignedGrant(
-  { space, executor }: HostContext,
+  space: string,
+  executor: Executor,
   holder: SessionGrant["holder"],
 ): Omit<SessionGrant, "issuer" | "sig"> {
   const { instanceId, processEpoch: epoch } = executor;

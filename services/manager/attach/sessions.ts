@@ -1,8 +1,8 @@
 /** Serves the sessions of viewers who attach to this manager's agents. Each session has its own connection. */
+import type { ConnectOptions, Connection } from "../../../shared/broker/connection/connect.ts";
 import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
 import { FrameStream } from "../../../shared/client/streams/frame-stream.ts";
 import { type SessionGrant, ViewerFrame } from "../../../shared/protocol/signed/sessions.ts";
-import type { SpaceScope } from "../../../shared/service/scope.ts";
 import { newKey } from "../../../shared/trust/keys.ts";
 import type { HostApi } from "../host-api.ts";
 import type { Agent } from "../host/agent.ts";
@@ -14,25 +14,24 @@ import { type Relay, runRelay } from "./relay.ts";
 /** A session ends this long before its credentials do, so that the viewer can be told why. */
 const EXPIRY_MARGIN_MS = 10_000;
 
-/** `uid` is the manager's lifecycle. */
+type Connect = (login: Omit<ConnectOptions, "servers">) => Promise<Connection>;
+
+/** `closed` waits for the sessions to end, which they do when the space closes. */
 export function attachOperation(
-  scope: SpaceScope,
-  uid: string,
+  connect: Connect,
   agents: HostedAgents,
   grants: SessionGrants,
-): HostApi["attach"] {
+): Pick<HostApi, "attach"> & { readonly closed: () => Promise<unknown> } {
   const streams = new Set<Relay["stream"]>();
-  scope.onClose(() => Promise.all([...streams].map(({ closed }) => closed)));
-  return async ({ agentId, holder, userKey }) => {
+  const attach: HostApi["attach"] = async ({ agentId, holder, userKey }) => {
     const agent = running(agents, agentId);
     const runner = await readyRunner(agent);
     const [grant, key] = [await grants.sign(holder), newKey("user")];
     try {
       const sentinels = await grants.redeem({ grant, holderKey: userKey, servingKey: key.publicKey });
-      const connection = await scope.connectForTask("attach", delegatedLogin(uid, key, sentinels.serving), {
-        kind: "single",
-        attempts: 3,
-        denials: 3,
+      const connection = await connect({
+        ...delegatedLogin(sentinels.servingUid, key, sentinels.serving),
+        reconnect: { kind: "single", attempts: 3, denials: 3 },
       });
       const { subjects, window } = grant;
       const stream: Relay["stream"] = new FrameStream({
@@ -53,6 +52,7 @@ export function attachOperation(
       throw thrown;
     }
   };
+  return { attach, closed: () => Promise.all([...streams].map(({ closed }) => closed)) };
 }
 
 async function serve(

@@ -1,18 +1,20 @@
 /** What the code that hosts agents depends on. */
-import type { Checkpoints } from "../../../shared/client/checkpoints/checkpoints.ts";
+import { join, resolve } from "node:path";
+import type { ConnectOptions } from "../../../shared/broker/connection/connect.ts";
+import type { CheckpointRequest, Checkpoints } from "../../../shared/client/checkpoints/checkpoints.ts";
 import type { Log } from "../../../shared/daemon/log.ts";
+import type { ApprovalRequest, Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import type { Principal } from "../../../shared/protocol/base/principals.ts";
 import type { Executor } from "../../../shared/protocol/ledger/agent-rows.ts";
 import type { AgentIdentities } from "../../../shared/service/managed-identities.ts";
-import type { Catalog } from "../personas/catalog.ts";
-import type { SharedState } from "../shared-state.ts";
+import { type Catalog, createCatalog } from "../personas/catalog.ts";
+import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
-import type { AgentFiles, AgentRecord } from "./agent-files.ts";
-import type { AgentUsers } from "./users.ts";
+import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
+import { type AgentUsers, agentUsers } from "./users.ts";
 
-export type HostContext = {
+export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
-  readonly servers: readonly string[];
   readonly exchange: string;
   readonly workspace: string;
   readonly capacity: number;
@@ -20,10 +22,12 @@ export type HostContext = {
   readonly files: AgentFiles;
   /** Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
-  readonly state: SharedState;
+  readonly state: HostState;
   readonly catalog: Catalog;
   readonly identities: AgentIdentities;
-  readonly checkpoints: Checkpoints;
+  readonly checkpoints: Pick<Checkpoints, "get" | "wait" | "cancel"> & {
+    readonly create: (request: CheckpointRequest & { readonly approval: ApprovalRequest }) => Promise<Checkpoint>;
+  };
   /** Calls `listener` at the principal's next presence heartbeat. Returns a function that cancels this. */
   readonly onceOnline: (who: Principal, listener: () => void) => () => void;
   /** Despawns the agents that this one spawned, on any manager. */
@@ -33,3 +37,27 @@ export type HostContext = {
   readonly log: Log;
   readonly telemetry: Telemetry;
 };
+
+/** See `../config.ts`. */
+export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity"> & {
+  readonly data: string;
+  readonly personas: string;
+  readonly homes?: string | undefined;
+};
+
+/** What comes from the rest of the space. */
+export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "despawnChildren">;
+
+export function hostContext(
+  settings: HostSettings,
+  rest: Omit<HostContext, keyof HostSettings | "files" | "users" | "catalog">,
+): HostContext {
+  const { data, personas, homes } = settings;
+  return {
+    ...settings,
+    ...rest,
+    files: agentFiles(data, rest.log),
+    users: homes === undefined ? undefined : agentUsers(resolve(homes)),
+    catalog: createCatalog([join(data, "personas"), personas], rest.state),
+  };
+}

@@ -31,11 +31,11 @@ export async function stopProcess(agent: Agent, retire: boolean): Promise<void> 
   agent.process = undefined;
 }
 
-function accessOf({ context: { servers, space, exchange }, record }: Agent): AgentAccess {
+function accessOf({ context: { servers, tls, space, exchange }, record }: Agent): AgentAccess {
   const { owner, name, secret } = record;
   const { role } = record.persona;
   const credentials = { kind: "agent", space, owner, actor: name, secret, exchange } as const;
-  return { servers, space, name, credentials, ...(role === undefined ? {} : { role }) };
+  return { servers, space, name, credentials, ...(tls && { tls }), ...(role === undefined ? {} : { role }) };
 }
 
 /** An SDK program connects by itself, so only its presence shows that it is ready. */

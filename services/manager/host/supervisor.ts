@@ -183,7 +183,8 @@ async function remove(agent: Agent, end: End): Promise<void> {
     await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
   // Despawn children first: they need their parent's grant to tell waiting senders that no answer will come. A child
   // that is missed ends at its next identity check.
-  await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
+  if (record.persona.capabilities !== undefined)
+    await context.despawnChildren(record).catch(warn("Could not despawn an agent's children"));
   await context.identities.retire(credentialOf(record));
   await withdrawStaleApprovals(agent);
   if (record.worktree !== undefined)

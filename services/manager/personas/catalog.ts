@@ -7,7 +7,7 @@ import { readTextFile } from "../../../shared/files/text.ts";
 import type { PersonaInfo } from "../../../shared/protocol/api/manager-shapes.ts";
 import { digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { SharedState } from "../shared-state.ts";
+import type { HostState } from "../shared-state.ts";
 import { parseDefinedPersona } from "./defined.ts";
 
 export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
@@ -24,7 +24,7 @@ type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; rea
 const PERSONA_FILE = /^(?!readme\.)([\w-]{1,64})\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */
-export function createCatalog(directories: readonly string[], state: Pick<SharedState, "personas">): Catalog {
+export function createCatalog(directories: readonly string[], state: Pick<HostState, "personas">): Catalog {
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
     const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
       name,

@@ -18,12 +18,19 @@ import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
 import { isTransient, noAgentError } from "../errors.ts";
 import type { Found } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
+import type { SharedState } from "../shared-state.ts";
+import type { Authorities } from "./authorities.ts";
 import type { Fleet } from "./fleet.ts";
 
-export type RoutingContext = Pick<
-  HostContext,
-  "state" | "identities" | "executor" | "workspace" | "closing" | "log"
-> & { readonly fleet: Fleet };
+export type RoutingContext = Pick<HostContext, "space" | "identities" | "executor" | "closing" | "log"> & {
+  readonly state: SharedState;
+  readonly fleet: Fleet;
+  readonly authorities: Authorities;
+  /** The owner of the space's daemons and of its operator. */
+  readonly systemOwner: string;
+  /** Undefined if this manager runs no agents. */
+  readonly workspace: string | undefined;
+};
 
 export async function assertAdmin({ state }: RoutingContext, caller: Caller): Promise<void> {
   if ((await state.capabilitiesOf(caller))?.includes(Scope.Admin)) return;

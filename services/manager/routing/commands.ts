@@ -7,12 +7,13 @@ import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
 import { isTransient, noAgentError } from "../errors.ts";
-import { type Found, isOperation, parseHostArgs } from "../host-api.ts";
+import { type Found, runHostOperation } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { abandonName } from "../host/claims.ts";
+import { refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
-import type { Gathered } from "./fleet.ts";
+import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { spawn, turn } from "./goals.ts";
 
 export function managerHandlers(context: RoutingContext): HandlerTable {
@@ -29,6 +30,13 @@ export function managerHandlers(context: RoutingContext): HandlerTable {
     },
     control: async ({ agent, action }, { caller, from }) => {
       const { agentId, info } = await locateForChange(context, caller, agent);
+      if (action.startsWith("restart") && (await context.state.remote(info.manager))?.agent !== undefined) {
+        throw notExecuted(
+          ErrorCode.FailedPrecondition,
+          "an environment starts its agent only once",
+          "create a new environment",
+        );
+      }
       return fleet.call(info.manager, "control", { agentId, action, by: from });
     },
     membership: async ({ agent, ...change }, { caller }) => {
@@ -38,8 +46,8 @@ export function managerHandlers(context: RoutingContext): HandlerTable {
     despawn: (args, { caller }) => despawn(context, caller, args),
     personas: ({ name }, { caller }) => listPersonas(context, caller, name),
     "persona-set": ({ name, text }, { caller }) => setPersona(context, caller, name, text),
-    status: async () => {
-      const gathered = await fleet.gather("status", null);
+    status: async (_args, { caller }) => {
+      const gathered = await fleet.gather("status", null, caller.principal);
       return { managers: gathered.answers.map(({ result }) => result), unreachable: unreachable(context, gathered) };
     },
     models: async (_args, { caller }) => {
@@ -47,12 +55,8 @@ export function managerHandlers(context: RoutingContext): HandlerTable {
       const models = personas.flatMap(({ agent, model }) => (agent && model ? { agent, model } : []));
       return { models: [...new Map(models.map((entry) => [JSON.stringify(entry), entry])).values()] };
     },
-    "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace, cwd) }),
-    peer: async ({ operation, args }) => {
-      if (!isOperation(operation))
-        throw notExecuted(ErrorCode.Unimplemented, "unknown operation", "upgrade this manager");
-      return { result: await fleet.call(context.executor.instanceId, operation, parseHostArgs(operation, args)) };
-    },
+    "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace ?? refuseExecution(), cwd) }),
+    peer: (request) => runHostOperation((name, args) => fleet.call(context.executor.instanceId, name, args), request),
   });
 }
 
@@ -74,10 +78,10 @@ async function listAgents(
   { allOwners, ...filter }: shape.PsArgs,
 ): Promise<shape.PsAnswer> {
   if (allOwners === true) await assertAdmin(context, caller);
-  const gathered = await context.fleet.gather(
-    "list",
-    allOwners === true ? filter : { ...filter, owner: caller.principal.owner },
-  );
+  const { owner } = caller.principal;
+  const gathered = await (allOwners === true
+    ? context.fleet.gather("list", filter, { owner: ALL_OWNERS })
+    : context.fleet.gather("list", { ...filter, owner }, { owner }));
   const agents = gathered.answers.flatMap(({ result }) => result).toSorted((a, b) => a.spawnedAt - b.spawnedAt);
   return { agents, unreachable: unreachable(context, gathered) };
 }
@@ -126,17 +130,22 @@ async function forceDespawn(
 }
 
 /** An agent's children cannot sign in without it, so they end with it. */
-export async function despawnChildren({ state, fleet }: RoutingContext, parent: AgentRecord): Promise<void> {
-  if (parent.persona.capabilities === undefined) return;
+export async function despawnChildren(
+  { state, fleet }: RoutingContext,
+  parent: Pick<AgentRecord, "owner" | "name" | "uids">,
+): Promise<void> {
   const children = (await state.heldNames()).filter(
-    ({ claimant }) => claimant !== null && parent.uids.includes(claimant.caller.uid),
+    ({ owner, claimant }) =>
+      owner === parent.owner &&
+      claimant?.caller.principal.actor === parent.name &&
+      parent.uids.includes(claimant.caller.uid),
   );
   const cause = { by: "manager", reason: `its parent ${parent.name} ended` };
   await Promise.all(children.map(({ manager, agentId }) => fleet.call(manager, "despawn", { agentId, ...cause })));
 }
 
 async function listPersonas(context: RoutingContext, caller: Caller, name?: string): Promise<shape.PersonasAnswer> {
-  const gathered = await context.fleet.gather("personas", { owner: caller.principal.owner, name });
+  const gathered = await context.fleet.gather("personas", { owner: caller.principal.owner, name }, caller.principal);
   const all = gathered.answers.flatMap(({ result }) => result);
   const distinct = new Map(all.map((persona) => [`${persona.name} ${persona.source} ${persona.version}`, persona]));
   const personas = [...distinct.values()].toSorted((a, b) => a.name.localeCompare(b.name));

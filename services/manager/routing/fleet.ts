@@ -1,5 +1,7 @@
 /**
  * Runs the operations of `../host-api.ts` on any manager: directly on this one, and with the `peer` command on others.
+ *
+ * Invariant: a remote manager is asked only on its owner's behalf or an admin's, and can describe only its own agents.
  */
 import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
 import { resultOf } from "../../../shared/client/rpc/caller.ts";
@@ -10,31 +12,42 @@ import { EndpointName, Route } from "../../../shared/protocol/endpoint/grammar.t
 import { type HostApi, type HostArgs, type HostResult, type Operation, WAIT_MS, parseHostResult } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
 import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
+import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { SharedState } from "../shared-state.ts";
 
 export type Gathered<T> = {
   readonly answers: { readonly manager: string; readonly result: T }[];
   readonly failures: { readonly manager: string; readonly error: CotalError }[];
 };
 
+export const ALL_OWNERS = "*";
+
+/** `owner` selects whose remote managers are asked, and `only` a single manager. */
+type Audience = { readonly owner: string; readonly only?: string | undefined };
+
 export type Fleet = {
   readonly call: <N extends Operation>(manager: string, operation: N, args: HostArgs<N>) => Promise<HostResult<N>>;
-  /** Calls every manager that is running or has agents, or only the one given. */
+  /** Calls every manager that is running or has agents. */
   readonly gather: <N extends Operation>(
     operation: N,
     args: HostArgs<N>,
-    only?: string,
+    scope: Audience,
   ) => Promise<Gathered<HostResult<N>>>;
 };
 
 const REPLY_MS = 4000;
 const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membership", "despawn", "turn", "attach"];
 
-export function createFleet({ executor, state, closing }: HostContext, local: HostApi, rail: Rail): Fleet {
+export function createFleet(
+  { executor, state, closing }: Pick<HostContext, "executor" | "closing"> & { readonly state: SharedState },
+  local: () => HostApi,
+  rail: Rail,
+): Fleet {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
   const self = executor.instanceId;
   const call: Fleet["call"] = async (manager, operation, args) => {
     closing.throwIfAborted();
-    if (manager === self) return local[operation](args);
+    if (manager === self) return local()[operation](args);
     const address = {
       route: Route.Inst,
       endpoint: EndpointName.Manager,
@@ -48,14 +61,17 @@ export function createFleet({ executor, state, closing }: HostContext, local: Ho
       .catch((thrown: unknown) => {
         throw noAnswerError(manager, toCotalError(thrown));
       });
-    return parseHostResult(operation, PeerAnswer.parse(resultOf(response).data).result);
+    const result = parseHostResult(operation, PeerAnswer.parse(resultOf(response).data).result);
+    const remote = await state.remote(manager);
+    if (remote !== undefined && ![result].flat().every((item) => describesOnly(remote, item))) {
+      throw new CotalError(ErrorCode.PermissionDenied, `manager ${manager} answered for another manager or owner`);
+    }
+    return result;
   };
   return {
     call,
-    gather: async <N extends Operation>(operation: N, args: HostArgs<N>, only?: string) => {
-      const [registered, names] = await Promise.all([state.managers(), state.heldNames()]);
-      const required = only === undefined ? [self, ...names.map(({ manager }) => manager)] : [only];
-      const managers = only === undefined ? [...new Set([...required, ...registered])] : required;
+    gather: async <N extends Operation>(operation: N, args: HostArgs<N>, scope: Audience) => {
+      const { managers, required } = await selectManagers(state, self, operation, scope);
       const gathered: Gathered<HostResult<N>> = { answers: [], failures: [] };
       const ask = (manager: string): Promise<unknown> =>
         call(manager, operation, args).then(
@@ -70,6 +86,39 @@ export function createFleet({ executor, state, closing }: HostContext, local: Ho
       return { answers: gathered.answers, failures };
     },
   };
+}
+
+/** The listing is incomplete without an answer from each of `required`. */
+async function selectManagers(
+  state: SharedState,
+  self: string,
+  operation: Operation,
+  { owner, only }: Audience,
+): Promise<{ managers: string[]; required: string[] }> {
+  if (only !== undefined) return { managers: [only], required: [only] };
+  const [registered, names, remotes] = await Promise.all([state.managers(), state.heldNames(), state.remotes()]);
+  const isAsked = (remote: AuthorityRow): boolean => {
+    const { agents } = AUTHORITIES[remote.family];
+    const isRelevant = agents === "many" || (agents === "one" && operation === "list");
+    return isRelevant && [remote.owner, ALL_OWNERS].includes(owner) && isInForce(remote, Date.now());
+  };
+  const skipped = new Set(remotes.filter((remote) => !isAsked(remote)).map(({ instanceId }) => instanceId));
+  const required = [self, ...names.map(({ manager }) => manager)];
+  const all = new Set([...required, ...registered, ...remotes.map(({ instanceId }) => instanceId)]);
+  return { managers: [...all].filter((manager) => !skipped.has(manager)), required };
+}
+
+/** Later requests are routed and authorised by the manager and owner that a result names. */
+function describesOnly(remote: AuthorityRow, result: unknown): boolean {
+  if (typeof result !== "object" || result === null) return true;
+  const { instanceId: id } = remote;
+  const { manager = id, instanceId = id, owner = remote.owner, info, agent } = result as Record<string, unknown>;
+  return (
+    manager === id &&
+    instanceId === id &&
+    owner === remote.owner &&
+    [info, agent].every((part) => describesOnly(remote, part))
+  );
 }
 
 const isNotRunning = ({ error }: { readonly error: CotalError }): boolean =>

@@ -21,12 +21,15 @@ import {
 } from "../../../shared/protocol/base/errors.ts";
 import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
 import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
 import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
 import type { ActionContext } from "../../../shared/serve/handlers.ts";
 import { agentError, isTransient } from "../errors.ts";
 import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
-import { agentIdOf } from "../host/claims.ts";
+import { agentIdOf, claimLaunch } from "../host/claims.ts";
+import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
+import { noManagerError, resolveManager } from "./remotes.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -96,9 +99,27 @@ export async function spawn(context: RoutingContext, args: SpawnArgs, action: Ac
 
 async function launch(context: RoutingContext, goal: SpawnGoal): Promise<HostResult<"launch">> {
   const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
-  const result = await context.fleet.call(claimedBy ?? (await chooseManager(context, goal)), "launch", goal);
+  const manager = claimedBy ?? (await chooseManager(context, goal));
+  const remote = manager === context.executor.instanceId ? undefined : await context.state.remote(manager);
+  const result = await (remote === undefined
+    ? context.fleet.call(manager, "launch", goal)
+    : launchRemotely(context, remote, goal));
   if (result === "declined" && claimedBy !== undefined) throw noCapacityError();
   return result;
+}
+
+/** A remote manager cannot claim a goal. The claim made for it here is its proof of who asked for the agent. */
+async function launchRemotely(
+  { state, fleet }: RoutingContext,
+  remote: AuthorityRow,
+  goal: SpawnGoal,
+): Promise<HostResult<"launch">> {
+  const { instanceId, owner, agent } = remote;
+  if (owner !== goal.caller.principal.owner) throw noManagerError(instanceId);
+  if ((await claimLaunch({ state, executor: { instanceId, processEpoch: 0 } }, goal)) === undefined) return "declined";
+  // An environment runs one named agent, once.
+  const limits = agent && { name: goal.args.name ?? agent.actor, supervise: { maxRestarts: 0 } };
+  return fleet.call(instanceId, "launch", { ...goal, args: { ...goal.args, ...limits } });
 }
 
 async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by: string): Promise<true> {
@@ -111,17 +132,22 @@ async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by
 }
 
 /** Prefers the most free capacity. A run's agents with worktrees stay together, so that they share a repository. */
-async function chooseManager({ fleet }: RoutingContext, goal: SpawnGoal): Promise<string> {
-  const { answers, failures } = await fleet.gather("offer", goal, goal.args.on);
+async function chooseManager(context: RoutingContext, goal: SpawnGoal): Promise<string> {
+  const { owner } = goal.caller.principal;
+  const only = goal.args.on && (await resolveManager(context, owner, goal.args.on));
+  const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
   const [best] = answers
     .filter(({ result }) => result.freeSlots > 0)
     .toSorted((a, b) => affinity(b.result) - affinity(a.result) || b.result.freeSlots - a.result.freeSlots);
   if (best !== undefined) return best.manager;
-  const errors = failures.map(({ error }) => error);
-  // A manager that is only slow is asked again.
-  const timeout = errors.find((error) => isTransient(error) && error.outcome === Outcome.Unknown);
-  if (timeout !== undefined) throw timeout;
+  const errors = failures.map(({ error }) => error).filter((error) => !isNoExecution(error));
+  if (answers.length === 0 && errors.length === 0) refuseExecution();
+  // A manager of the space that is only slow is asked again. A silent remote one has probably lost its network.
+  for (const { manager, error } of failures) {
+    const isTimeout = isTransient(error) && error.outcome === Outcome.Unknown;
+    if (isTimeout && (await context.state.remote(manager)) === undefined) throw error;
+  }
   if (answers.length > 0) throw noCapacityError();
   const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
   if (specific !== undefined) throw specific;

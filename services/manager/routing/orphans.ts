@@ -10,7 +10,7 @@ import type { HostedAgents } from "../host/agents.ts";
 import { abandonName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
-import type { Fleet } from "./fleet.ts";
+import type { RoutingContext } from "./access.ts";
 
 type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching" }>;
 
@@ -18,8 +18,12 @@ type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching"
 const GRACE_MS = pollInterval(30_000);
 
 /** Returns a function that makes one pass over the names. */
-export function orphanRepair(context: HostContext, agents: HostedAgents, fleet: Fleet): () => Promise<void> {
-  const { state, files, executor, log } = context;
+export function orphanRepair(
+  context: HostContext,
+  agents: HostedAgents,
+  { state, fleet }: RoutingContext,
+): () => Promise<void> {
+  const { files, executor, log } = context;
   const startedAt = performance.now();
 
   /** An agent that has not ended, but whose lifecycle no longer has an ACL row, must come from a backup. */
@@ -42,7 +46,9 @@ export function orphanRepair(context: HostContext, agents: HostedAgents, fleet: 
 
   const repairOther = async (row: NameRow): Promise<void> => {
     if (performance.now() - startedAt < GRACE_MS || !isRunning(row) || !(await isRestored(row))) return;
-    const { answers } = await fleet.gather("status", null, row.manager);
+    // An agent from a user's own machine is never moved to this one.
+    if ((await state.remote(row.manager)) !== undefined) return;
+    const { answers } = await fleet.gather("status", null, { owner: row.owner, only: row.manager });
     if (answers.length === 0) await agents.exclusively(() => recreate(row));
   };
 

@@ -22,6 +22,7 @@ import {
   servingPrincipal,
 } from "../../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLogin } from "../../protocol/ledger/login-rows.ts";
+import { limitLifetime } from "../../trust/lifetimes.ts";
 import { recordServeCredential } from "../serving/credential.ts";
 import { openInstanceGate, revokeAll, takeOver } from "../serving/gate.ts";
 import { instanceActivationId, instanceReplacedError, instanceTakeoverId } from "../serving/keys.ts";
@@ -120,7 +121,7 @@ export async function renewInstance(deps: Deps, ref: AuthorityRef, request: Rene
   const expires = Math.min(
     request.expires ?? Infinity,
     lastExpiry,
-    Math.floor(deps.now() / 1000) + PROFILES[profile].lifeSeconds,
+    Math.floor(deps.now() / 1000) + limitLifetime(PROFILES[profile].lifeSeconds),
   );
   const login = { endpoint, instanceId, epoch, commands, userKey, inboxNonce, expires, host };
   await recordLogin(deps.ledger, login, "callout");

@@ -21,6 +21,7 @@ import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../signed/delegation-c
 import { AUTHORITY_CLUSTER } from "../remote/authority-contract.ts";
 import { POOLS_CLUSTER } from "../pool/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
+import { REMOTE_CLUSTER } from "../remote/remote-contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [
@@ -34,7 +35,7 @@ const CLUSTERS = {
   ],
   [EndpointName.Auth]: [AUTH_CLUSTER, SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
-  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER],
+  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
   [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

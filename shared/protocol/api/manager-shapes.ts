@@ -38,8 +38,8 @@ export const SpawnArgs = z.strictObject({
   run: id.optional(),
   /** A label that listings return unchanged. `cotal team` uses it to find its agents. */
   team: line.optional(),
-  /** The manager instance to run on. The default is the one with the most free capacity. */
-  on: uid.optional(),
+  /** A manager's instance id, or a remote manager's name. The default is the one with the most free capacity. */
+  on: id.optional(),
 });
 export type SpawnArgs = z.infer<typeof SpawnArgs>;
 
@@ -198,6 +198,10 @@ export const ManagerInfo = z.object({
   /** How many of the agents are in each state, including those that ended in the last hour. */
   states: z.record(z.string(), count),
   brokenPersonas: count,
+  /** Present if the manager runs no agents itself. */
+  execution: z.literal("none").optional(),
+  /** Why a remote manager starts no agents now. */
+  degraded: z.string().max(2000).optional(),
 });
 export type ManagerInfo = z.infer<typeof ManagerInfo>;
 export const NoArgs = z.strictObject({});

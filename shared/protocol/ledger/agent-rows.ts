@@ -77,7 +77,14 @@ export const LAUNCH_TRANSITIONS = {
 } as const;
 
 const Address = z.strictObject({ nameToken: z.string(), lifecycleUid: z.string() });
-const launch = { v: z.literal(1), executor: Executor, attemptId: z.string(), ts: z.number() };
+/** `enrolment` identifies the one agent that a remote manager has enrolled for the goal. */
+const launch = {
+  v: z.literal(1),
+  executor: Executor,
+  attemptId: z.string(),
+  ts: z.number(),
+  enrolment: z.string().optional(),
+};
 
 export const LaunchRow = z.discriminatedUnion("phase", [
   z.strictObject({ ...launch, phase: z.literal("claimed") }),

@@ -3,6 +3,7 @@
  * are four families. They share the operations in `shared/ledger/authority`, and differ only as `AUTHORITIES` says.
  */
 import { z } from "zod";
+import type { CotalError } from "../base/errors.ts";
 import { ID_TOKEN, LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../base/grammar.ts";
 import { SERVE_CAPABILITY } from "../endpoint/capabilities.ts";
 import { isEndpointName } from "../endpoint/names.ts";
@@ -92,3 +93,5 @@ export const isInForce = ({ state, expires = Infinity }: AuthorityRow, now: numb
 
 /** Kind of the error detail that marks an authority as permanently revoked or expired. */
 export const AUTHORITY_ENDED = "ai.cotal.auth.authority-ended";
+export const hasAuthorityEnded = ({ details }: CotalError): boolean =>
+  details.some(({ kind }) => kind === AUTHORITY_ENDED);

@@ -35,7 +35,7 @@ export const UNIMPLEMENTED_STEPS = [
 export const RegistrationStep = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("prepare"), userKey }),
   z.strictObject({ kind: z.enum(["activate", "renew"]), userKey, epoch: positive }),
-  z.strictObject({ kind: z.enum(UNIMPLEMENTED_STEPS) }),
+  z.object({ kind: z.enum(UNIMPLEMENTED_STEPS) }),
 ]);
 export type RegistrationStep = z.infer<typeof RegistrationStep>;
 

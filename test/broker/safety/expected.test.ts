@@ -43,6 +43,7 @@ import {
 } from "../expected/views.ts";
 import { servingCaller, servingGateway } from "../expected/serving.ts";
 import { runJournal, workflowFront, workflowStore } from "../expected/workflow.ts";
+import { remoteManager } from "../expected/remote-manager.ts";
 
 const SPACE = "main";
 const EPOCH = 7;
@@ -122,6 +123,12 @@ describe("clients of front", () => {
       instanceId: scope.holder.uid,
     });
     await expectHeld(credential, only(service(who(credential, "lab"))));
+  });
+
+  test.each(["remote-manager", "control-manager"] as const)("W132.16 %s", async (profile) => {
+    const scope = { ...freshHolder(`u_${"d".repeat(26)}`, "svc"), space: "lab", epoch: EPOCH };
+    const credential = await daemonCredential(space, profile, "front", { ...scope, instanceId: scope.holder.uid });
+    await expectHeld(credential, remoteManager(who(credential, "lab"), profile === "remote-manager"));
   });
 
   const expectMinted = async (

@@ -21,6 +21,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   receipt: "show verify",
   trait: "list release sign",
   limits: "set show",
+  manager: "guest list platform remove start",
   mcp: "config",
   run: "answer cancel check fork list migrate prune resume schedule show simulate start",
   serving: "cancel expire list policy publish result retire send status",

@@ -1,0 +1,109 @@
+/** How each family of manager proves itself to the auth service (§13.6). */
+import { randomBytes } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import type { Register } from "../../services/manager/remote/link.ts";
+import {
+  type ExchangeAt,
+  exchangeResponseError,
+  invalidResponseError,
+  post,
+} from "../../shared/client/auth/exchange.ts";
+import type { UserCredentials } from "../../shared/client/auth/identity.ts";
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
+import { readTextFile } from "../../shared/files/text.ts";
+import { CotalError, badRequest } from "../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../shared/protocol/base/json.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { AUTHORITY_ENDED } from "../../shared/protocol/ledger/authority-rows.ts";
+import {
+  AUTHORITY_CLUSTER,
+  AUTHORITY_DEADLINE_MS,
+  Assignment,
+  AuthorityPath,
+  BootstrapFile,
+  Registration,
+} from "../../shared/protocol/remote/authority-contract.ts";
+import { writePrivateInSharedFolder } from "../../shared/trust/folder.ts";
+import { operatorCredentials, withRail } from "../connection/operator.ts";
+import type { Target } from "../connection/target.ts";
+
+const HTTP_GONE = 410;
+
+const Guest = BootstrapFile.extend({ secret: z.string() });
+type Guest = z.infer<typeof Guest>;
+
+async function send(
+  exchange: ExchangeAt,
+  path: string,
+  content: object,
+  secrets: readonly string[],
+): Promise<Registration> {
+  const { status, retryAfter, body } = await post(
+    exchange,
+    path,
+    content,
+    secrets,
+    AbortSignal.timeout(AUTHORITY_DEADLINE_MS),
+  );
+  if (status === 200)
+    return Registration.safeParse(body).data ?? Promise.reject(invalidResponseError("unexpected format"));
+  const error = exchangeResponseError(status, retryAfter, body, secrets);
+  if (status !== HTTP_GONE) throw error;
+  throw new CotalError(error.code, "this manager was removed from the space, or has expired", {
+    next: "its agents have ended; start a new manager",
+    details: [{ kind: AUTHORITY_ENDED }],
+  });
+}
+
+export function registerAsPerson(
+  user: Pick<UserCredentials, "space" | "actor" | "idToken">,
+  exchange: () => ExchangeAt,
+  manager: { readonly name: string; readonly installation: string },
+): Register {
+  return async (request) => {
+    const idToken = await user.idToken();
+    return send(
+      exchange(),
+      AuthorityPath.Manager,
+      { space: user.space, actor: user.actor, idToken, ...manager, request },
+      [idToken],
+    );
+  };
+}
+
+export function registerAsEnvironment({ exchange, plaintext = false, v: _, server: __, ...proof }: Guest): Register {
+  return (request) =>
+    send({ url: exchange, plaintext }, AuthorityPath.Environment, { ...proof, request }, [
+      proof.secret,
+      proof.bootstrapSecret,
+    ]);
+}
+
+/** Moves a bootstrap file's contents into `data`, with a new secret, before anything is sent. A restart finds them there. */
+export function consumeBootstrapFile(file: string, data: string): Guest {
+  const stored = join(data, "environment.json");
+  const previous = existsSync(stored) ? Guest.safeParse(parseJson(readTextFile(stored))).data : undefined;
+  if (previous !== undefined && !existsSync(file)) return previous;
+  const bootstrap = BootstrapFile.safeParse(parseJson(readTextFile(file))).data;
+  if (bootstrap === undefined)
+    throw badRequest(`${file} is not a bootstrap file of version 1`, "use the same version of Cotal as the space");
+  const guest = { ...bootstrap, secret: previous?.secret ?? randomBytes(32).toString("base64url") };
+  writePrivateInSharedFolder(stored, JSON.stringify(guest));
+  rmSync(file);
+  return guest;
+}
+
+/** Creates the platform's assignment if there is none. No listener serves these requests, so the operator sends them. */
+export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
+  addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
+  const ask = (command: string, args: object): Promise<unknown> =>
+    withRail(
+      target,
+      operatorCredentials(target),
+      async ({ call }) => (await call(EndpointName.Auth, command, args, { deadlineMs: AUTHORITY_DEADLINE_MS })).data,
+    );
+  const assignment = Assignment.parse(await ask("platform-assign", { predecessor }));
+  return async (request) => Registration.parse(await ask("platform-register", { ...assignment, request }));
+}

@@ -1,0 +1,33 @@
+/** Claims a manager's data directory, which holds its instance id and whether it runs agents. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { tryLock } from "../../shared/trust/file-lock.ts";
+import { readOrCreateUid, writePrivate } from "../../shared/trust/folder.ts";
+import type { SpaceScope } from "../../shared/service/scope.ts";
+import type { ManagerSettings } from "./config.ts";
+
+/** Returns the function that releases the lock. */
+export function lockDirectory(data: string, next: string): () => void {
+  const release = tryLock(join(data, "lock"));
+  if (release === undefined) throw notExecuted(ErrorCode.Conflict, `another manager is using ${data}`, next);
+  return release;
+}
+
+/** An instance's execution mode never changes (§9), because the agents that it has would be left without a manager. */
+export function claimInstance(
+  scope: Pick<SpaceScope, "onClose">,
+  { data, execution }: Pick<ManagerSettings, "data" | "execution">,
+): { readonly instanceId: string; readonly runsAgents: boolean } {
+  scope.onClose(lockDirectory(data, "give each manager its own COTAL_MANAGER_DATA"));
+  const [idFile, marker] = [join(data, "instance"), join(data, "no-execution")];
+  const isNew = !existsSync(idFile) && !existsSync(join(data, "agents"));
+  if (isNew && execution === "none") writePrivate(marker, "");
+  const stored = existsSync(marker) ? "none" : "local";
+  if (stored === (execution ?? stored)) return { instanceId: readOrCreateUid(idFile), runsAgents: stored === "local" };
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `the manager in ${data} was created with execution ${stored}, which cannot be changed`,
+    "unset COTAL_MANAGER_EXECUTION, or use an empty COTAL_MANAGER_DATA",
+  );
+}

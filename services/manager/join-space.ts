@@ -1,0 +1,95 @@
+/** Connects a manager of the space's own deployment, and builds its clients for the store and the other daemons. */
+import { randomBytes } from "node:crypto";
+import { setMaxListeners } from "node:events";
+import { resolve } from "node:path";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { type Checkpoints, createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
+import { callOn } from "../../shared/client/rpc/caller.ts";
+import { type Rail, createRail } from "../../shared/client/rpc/rail.ts";
+import { watchDenials } from "../../shared/client/session/denials.ts";
+import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
+import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { dotForm } from "../../shared/protocol/base/principals.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { type ServiceInstance, joinWithoutKeys } from "../../shared/service/join.ts";
+import { agentIdentities } from "../../shared/service/managed-identities.ts";
+import type { SpaceScope } from "../../shared/service/scope.ts";
+import { FIRST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
+import type { ManagerSettings } from "./config.ts";
+import { shuttingDownError } from "./errors.ts";
+import type { HostContext } from "./host/context.ts";
+import { claimInstance } from "./instance.ts";
+import { type SharedState, sharedState } from "./shared-state.ts";
+
+export type JoinedSpace = {
+  readonly settings: ManagerSettings;
+  readonly runsAgents: boolean;
+  readonly instance: Awaited<ReturnType<typeof joinWithoutKeys>>;
+  readonly rail: Rail;
+  readonly services: Pick<
+    HostContext,
+    "space" | "servers" | "log" | "executor" | "identities" | "onceOnline" | "closing"
+  > & {
+    readonly state: SharedState;
+    readonly checkpoints: Checkpoints;
+  };
+};
+
+export async function joinSpace(
+  scope: SpaceScope,
+  templates: ManagerSettings,
+  onDisconnect?: () => void,
+): Promise<JoinedSpace> {
+  const { space, servers, log } = scope;
+  const settings = settingsFor(space, templates);
+  const { instanceId, runsAgents } = claimInstance(scope, settings);
+  const instance = await joinWithoutKeys(scope, "supervisor", {
+    instanceId,
+    onFrontStatus: ({ type }) => {
+      if (type === "down") onDisconnect?.();
+    },
+  });
+  const { epoch } = instance.incarnation;
+  const rail = railOf(space, instance);
+  const checkpoints = createCheckpoints({ call: callOn(rail), endpoint: EndpointName.Manager, instanceId, epoch });
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  scope.onStop(() => {
+    closing.abort(shuttingDownError());
+    checkpoints.close();
+  });
+  const services = {
+    space,
+    servers,
+    log,
+    checkpoints,
+    executor: { instanceId, processEpoch: epoch },
+    state: sharedState(instance.store.nc, space),
+    identities: agentIdentities(callOn(rail)),
+    onceOnline: presenceWatch(instance.front.nc, space),
+    closing: closing.signal,
+  };
+  return { settings, runsAgents, instance, rail, services };
+}
+
+function settingsFor(space: string, templates: ManagerSettings): ManagerSettings {
+  const fill = (template: string): string => template.replaceAll("{space}", space);
+  const workspace = resolve(fill(templates.workspace));
+  const personas = resolve(workspace, fill(templates.personas));
+  const port = FIRST_EXCHANGE_PORT + templates.spaces.indexOf(space);
+  const exchange = fill(templates.exchange).replace("{port}", String(port));
+  return { ...templates, workspace, personas, data: resolve(fill(templates.data)), exchange };
+}
+
+function railOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): Rail {
+  const name = me.principal.actor;
+  return createRail({ nc, space, caller: me, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+}
+
+function presenceWatch(nc: NatsConnection, space: string): HostContext["onceOnline"] {
+  return (who, listener) => {
+    const subject = kvKey(spaceNames(space).bucket.presence, dotForm(who));
+    const subscription = nc.subscribe(subject, { max: 1, callback: (error) => void (error === null && listener()) });
+    return () => subscription.unsubscribe();
+  };
+}

@@ -1,0 +1,136 @@
+/**
+ * Claims names and obtains identities for a remote manager, which is not trusted (§13.1).
+ *
+ * Invariants
+ * 1. It reaches only its owner's names, and changes only those that are free or its own.
+ * 2. It can claim a name only for a spawn that a manager of the space has assigned to it. That spawn's caller becomes
+ *    the agent's parent, and each spawn enrols one agent.
+ * 3. An identity is revoked before its name is given up, so removing the manager finds all of its agents.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { AgentRef, type EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import {
+  type LaunchRow,
+  type NameRow,
+  type SpawnGoal,
+  changeLaunch,
+} from "../../../shared/protocol/ledger/agent-rows.ts";
+import { AUTHORITIES, type AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { RoutingContext } from "../routing/access.ts";
+import { despawnChildren } from "../routing/commands.ts";
+import type { RelayApi, RelayArgs } from "./api.ts";
+
+/** `remote` and `epoch` identify the caller. */
+export type RelayContext = RoutingContext & { readonly remote: AuthorityRow; readonly epoch: number };
+type HeldName = Exclude<NameRow, { state: "released" }>;
+type Agent = RelayArgs<"resume">;
+
+export const forbidden = (what: string): CotalError =>
+  notExecuted(ErrorCode.PermissionDenied, `this manager may not ${what}`);
+
+export function agentRelay(context: RelayContext) {
+  const { state, identities, remote } = context;
+  const { owner, instanceId } = remote;
+  return {
+    readName: async (name) => (await nameRow(context, name).read()) ?? null,
+    writeName: (args) => writeName(context, args),
+    ownNames: async () =>
+      (await state.heldNames()).filter(({ manager }) => manager === instanceId).map(({ name }) => name),
+    readLaunch: (goal) => assignedLaunch(context, goal),
+    advanceLaunch: async ({ goal, next }) => {
+      if (next.phase === "claimed" || (await assignedLaunch(context, goal)) === null)
+        throw forbidden("assign a spawn to itself");
+      const change = next.phase === "launching" ? { phase: next.phase, addr: next.addr } : { phase: next.phase };
+      return (
+        (await state.launch(goal).update((row) => row && changeLaunch(row, change, instanceId, Date.now()))) ?? null
+      );
+    },
+    hasResult: (goal) => isFinished(context, goal),
+    personas: async () => (await state.personas(owner).read()) ?? null,
+    enrol: (args) => enrol(context, args),
+    resume: (agent) => requireOwn(context, agent).then(() => identities.resume({ ...agent, owner })),
+    takeOver: async (agent) => {
+      if (AUTHORITIES[remote.family].agents !== "many") throw forbidden("restart its agent");
+      await requireOwn(context, agent);
+      return identities.takeOver({ ...agent, owner });
+    },
+    retire: async (agent) => {
+      if ((await findOwn(context, agent)) !== undefined) await identities.retire({ ...agent, owner });
+      return null;
+    },
+    despawnChildren: async (agent) => {
+      const row = await findOwn(context, agent);
+      if (row !== undefined && row.state !== "claimed")
+        await despawnChildren(context, { ...row, uids: [row.lifecycleUid] });
+      return null;
+    },
+  } satisfies Partial<RelayApi>;
+}
+
+function nameRow({ state, remote }: RelayContext, name: string) {
+  if (remote.agent !== undefined && remote.agent.actor !== name)
+    throw forbidden(`run any agent but ${remote.agent.actor}`);
+  return state.name(remote.owner, name);
+}
+
+async function assignedLaunch({ state, remote }: RelayContext, goal: SpawnGoal): Promise<LaunchRow | null> {
+  const row = goal.caller.principal.owner === remote.owner ? await state.launch(goal).read() : undefined;
+  return row?.executor.instanceId === remote.instanceId ? row : null;
+}
+
+/** A goal that is not assigned to the caller counts as finished, so the answer reveals nothing about it. */
+const isFinished = async (context: RelayContext, goal: SpawnGoal): Promise<boolean> =>
+  (await assignedLaunch(context, goal)) === null || context.state.hasResult(goal);
+
+async function findOwn(context: RelayContext, { actor, secretDigest }: Agent): Promise<HeldName | undefined> {
+  const row = await nameRow(context, actor).read();
+  const isOwn =
+    row?.manager === context.remote.instanceId && row.state !== "released" && row.secretDigest === secretDigest;
+  return isOwn ? row : undefined;
+}
+
+async function requireOwn(context: RelayContext, agent: Agent): Promise<HeldName> {
+  const row = await findOwn(context, agent);
+  if (row !== undefined) return row;
+  throw notExecuted(ErrorCode.NotFound, `${agent.actor} is not one of this manager's agents`, "spawn it again");
+}
+
+async function writeName(context: RelayContext, { name, expected, next }: RelayArgs<"writeName">): Promise<boolean> {
+  const { owner, instanceId } = context.remote;
+  const row = nameRow(context, name);
+  const isExpected = (current: NameRow | undefined): boolean => isDeepStrictEqual(current ?? null, expected);
+  if (!isExpected(await row.read())) return false;
+  const held = expected?.state === "released" ? null : expected;
+  const isOwn =
+    next.owner === owner && next.name === name && [next, held ?? next].every(({ manager }) => manager === instanceId);
+  if (!isOwn || !(await mayFollow(context, held, next))) throw forbidden(`change the name ${name}`);
+  if (held !== null && (next.state === "released" || next.secretDigest !== held.secretDigest)) {
+    await context.identities.retire({ owner, actor: name, secretDigest: held.secretDigest });
+  }
+  return isDeepStrictEqual(await row.update((current) => (isExpected(current) ? next : undefined)), next);
+}
+
+async function mayFollow(context: RelayContext, held: HeldName | null, next: NameRow): Promise<boolean> {
+  if (next.state === "released") return held !== null;
+  if (!AgentRef.shape.secretDigest.safeParse(next.secretDigest).success) return false;
+  return held === null ? !(await isFinished(context, next.claimant)) : isDeepStrictEqual(held.claimant, next.claimant);
+}
+
+async function enrol(context: RelayContext, args: RelayArgs<"enrol">): Promise<EnrolledAgent> {
+  const { state, identities, authorities, remote, epoch } = context;
+  const { instanceId, owner } = remote;
+  const { actor, secretDigest } = args;
+  const { claimant: goal } = await requireOwn(context, args);
+  const enrolment = `${actor} ${secretDigest}`;
+  const launch = await state
+    .launch(goal)
+    .update((row) => (row && row.enrolment === undefined ? { ...row, enrolment } : undefined));
+  if (launch?.enrolment !== enrolment) throw forbidden("enrol a second agent for one spawn");
+  await authorities.check({ instanceId, epoch, enrols: args });
+  const enrolled = await identities.enrol({ ...args, spawner: { ...goal.caller.principal, uid: goal.caller.uid } });
+  if ((await findOwn(context, args)) !== undefined) return enrolled;
+  // The name was released meanwhile (invariant 3).
+  await identities.retire({ owner, actor, secretDigest });
+  throw forbidden(`enrol ${actor} after releasing its name`);
+}

@@ -1,0 +1,53 @@
+/**
+ * What a remote manager may ask the space's managers to do for it, with the `relay` command. No operation takes an
+ * owner: that comes from the caller's authority.
+ */
+import { z } from "zod";
+import { ApprovalRequest, Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
+import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
+import { HandleHolder } from "../../../shared/protocol/signed/handles.ts";
+import { SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
+import { PersonasRow } from "../shared-state.ts";
+
+const nothing = z.null();
+const name = AgentRef.shape.actor;
+const Agent = z.object(AgentRef.omit({ owner: true }).shape);
+const { token, deadline } = Checkpoint.shape;
+
+/** The argument and result schemas of each operation. */
+export const RELAY_OPERATIONS = {
+  readName: [name, NameRow.nullable()],
+  /** Returns false if the row is no longer `expected`. */
+  writeName: [z.object({ name, expected: NameRow.nullable(), next: NameRow }), z.boolean()],
+  ownNames: [nothing, z.array(name)],
+  /** Returns `null` unless the goal is assigned to the caller. */
+  readLaunch: [SpawnGoal, LaunchRow.nullable()],
+  advanceLaunch: [z.object({ goal: SpawnGoal, next: LaunchRow }), LaunchRow.nullable()],
+  hasResult: [SpawnGoal, z.boolean()],
+  personas: [nothing, PersonasRow.nullable()],
+  enrol: [z.object(AgentEnrolArgs.omit({ spawner: true, name: true }).shape), EnrolledAgent],
+  resume: [Agent, EnrolledAgent],
+  takeOver: [Agent, z.object({ epoch: z.number() })],
+  retire: [Agent, nothing],
+  despawnChildren: [Agent, nothing],
+  requestApproval: [
+    z.object({ token, deadline, ...ApprovalRequest.pick({ prompt: true, source: true }).shape }),
+    Checkpoint,
+  ],
+  /** With `wait`, returns when the approval is settled, or after a few seconds. */
+  readApproval: [z.object({ token, wait: z.boolean() }), Checkpoint.nullable()],
+  cancelApproval: [token, Checkpoint],
+  signSession: [HandleHolder, SessionGrant],
+  openSession: [SessionOpenArgs, SessionOpenAnswer.extend({ servingUid: z.string() })],
+  closeSession: [SessionGrant, nothing],
+} as const;
+
+export type RelayOperation = keyof typeof RELAY_OPERATIONS;
+export type RelayArgs<N extends RelayOperation> = z.infer<(typeof RELAY_OPERATIONS)[N][0]>;
+export type RelayResult<N extends RelayOperation> = z.infer<(typeof RELAY_OPERATIONS)[N][1]>;
+export type RelayApi = { readonly [N in RelayOperation]: (args: RelayArgs<N>) => Promise<RelayResult<N>> };
+export type Relay = <N extends RelayOperation>(operation: N, args: RelayArgs<N>) => Promise<RelayResult<N>>;
+
+export const isRelayOperation = (text: string): text is RelayOperation => Object.hasOwn(RELAY_OPERATIONS, text);

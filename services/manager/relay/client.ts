@@ -1,0 +1,78 @@
+/** Implements, with `relay` requests, what a manager in the deployment gets from the store and other daemons. */
+import { retryTransient } from "../../../shared/client/rpc/transient.ts";
+import { Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { SessionGrants } from "../attach/grants.ts";
+import type { HostServices } from "../host/context.ts";
+import type { SharedRow } from "../shared-state.ts";
+import type { Relay } from "./api.ts";
+
+export function relayedServices(relay: Relay, closing: AbortSignal): HostServices {
+  return {
+    state: relayedState(relay),
+    identities: {
+      enrol: (args) => relay("enrol", args),
+      resume: (agent) => relay("resume", agent),
+      takeOver: (agent) => relay("takeOver", agent),
+      retire: (agent) => relay("retire", agent),
+    },
+    // An outage must not deny an agent's request, so these are retried for as long as it lasts.
+    checkpoints: relayedApprovals((operation, args) => retryTransient(() => relay(operation, args), closing)),
+    despawnChildren: async ({ name, secretDigest }) =>
+      void (await relay("despawnChildren", { actor: name, secretDigest })),
+  };
+}
+
+function relayedState(relay: Relay): HostServices["state"] {
+  return {
+    name: (_owner, name) => relayedName(relay, name),
+    launch: (goal) => ({
+      read: async () => (await relay("readLaunch", goal)) ?? undefined,
+      update: async (change) => {
+        const current = (await relay("readLaunch", goal)) ?? undefined;
+        const next = change(current);
+        return next === undefined ? current : ((await relay("advanceLaunch", { goal, next })) ?? undefined);
+      },
+    }),
+    hasResult: (goal) => relay("hasResult", goal),
+    personas: () => ({ read: async () => (await relay("personas", null)) ?? undefined }),
+  };
+}
+
+function relayedName(relay: Relay, name: string): SharedRow<NameRow> {
+  const read = async (): Promise<NameRow | undefined> => (await relay("readName", name)) ?? undefined;
+  return {
+    read,
+    update: async (change) => {
+      for (;;) {
+        const current = await read();
+        const next = change(current);
+        if (next === undefined) return current;
+        if (await relay("writeName", { name, expected: current ?? null, next })) return next;
+      }
+    },
+  };
+}
+
+function relayedApprovals(relay: Relay): HostServices["checkpoints"] {
+  return {
+    create: ({ token, deadline, approval }) => relay("requestApproval", { token, deadline, ...approval }),
+    get: async (token) => (await relay("readApproval", { token, wait: false })) ?? undefined,
+    wait: async (token, signal) => {
+      for (;;) {
+        signal?.throwIfAborted();
+        const approval = Checkpoint.parse(await relay("readApproval", { token, wait: true }));
+        if (approval.state !== "waiting") return approval;
+      }
+    },
+    cancel: (token) => relay("cancelApproval", token),
+  };
+}
+
+export function relayedSessions(relay: Relay): SessionGrants {
+  return {
+    sign: (holder) => relay("signSession", holder),
+    redeem: (args) => relay("openSession", args),
+    close: async (grant) => void (await relay("closeSession", grant).catch(() => undefined)),
+  };
+}

@@ -1,0 +1,91 @@
+/**
+ * The handlers of `relay`, `remote-list` and `remote-remove`.
+ *
+ * Invariant: the auth service confirms a remote manager's authority before each relayed operation.
+ */
+import { type Checkpoints, checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { AUTHORITIES } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
+import { callerOf } from "../../../shared/protocol/signed/handles.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { createBuckets } from "../../../shared/serve/token-buckets.ts";
+import type { SessionGrants } from "../attach/grants.ts";
+import { WAIT_MS } from "../host-api.ts";
+import type { RoutingContext } from "../routing/access.ts";
+import { listRemotes, removeRemote } from "../routing/remotes.ts";
+import { type RelayContext, agentRelay, forbidden } from "./agents.ts";
+import { RELAY_OPERATIONS, type RelayApi, type RelayArgs, type RelayOperation, isRelayOperation } from "./api.ts";
+
+export type RelayServices = { readonly checkpoints: Checkpoints; readonly sessions: SessionGrants };
+
+/** These can create permanent rows, so each manager may use them only at this rate. */
+const LIMITED: readonly RelayOperation[] = ["writeName", "requestApproval"];
+const RATE = { burst: 1000, perMinute: 300 };
+const MAX_RATE_KEYS = 10_000;
+
+export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions }: RelayServices): HandlerTable {
+  const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
+  return handlersOf(REMOTE_CLUSTER, {
+    relay: async ({ operation, args, epoch }, { caller }) => {
+      if (!isRelayOperation(operation))
+        throw notExecuted(ErrorCode.Unimplemented, "unknown operation", "upgrade the space");
+      if (LIMITED.includes(operation)) {
+        if (buckets.wait(caller.uid) > 0)
+          throw notExecuted(ErrorCode.ResourceExhausted, "this manager sends too many requests", "try again shortly");
+        buckets.take(caller.uid);
+      }
+      const context = { ...routing, epoch, remote: await routing.authorities.check({ instanceId: caller.uid, epoch }) };
+      const api = {
+        ...agentRelay(context),
+        ...approvalRelay(context, checkpoints),
+        ...sessionRelay(context, sessions),
+      };
+      return { result: await run(api, operation, args) };
+    },
+    "remote-list": async (_args, { caller }) => ({ managers: await listRemotes(routing, caller) }),
+    "remote-remove": ({ manager }, { caller }) => removeRemote(routing, caller, manager),
+  });
+}
+
+function run<N extends RelayOperation>(api: RelayApi, operation: N, args: unknown): Promise<unknown> {
+  const parsed = RELAY_OPERATIONS[operation][0].safeParse(args);
+  if (!parsed.success) throw badRequest(`invalid arguments for ${operation}`, "run the same version as the space");
+  return api[operation](parsed.data as RelayArgs<N>);
+}
+
+/** Tokens are derived from the manager's id, so it cannot reach another manager's approvals. */
+function approvalRelay({ remote: { instanceId, owner } }: RelayContext, checkpoints: Checkpoints) {
+  const own = (token: string): string => checkpointToken(instanceId, token);
+  return {
+    requestApproval: ({ token, deadline, ...approval }) =>
+      checkpoints.create({ token: own(token), deadline, approval: { ...approval, owner } }),
+    readApproval: async ({ token, wait }) => {
+      if (wait) await checkpoints.wait(own(token), AbortSignal.timeout(WAIT_MS)).catch(() => undefined);
+      return (await checkpoints.get(own(token))) ?? null;
+    },
+    cancelApproval: (token) => checkpoints.cancel(own(token)),
+  } satisfies Partial<RelayApi>;
+}
+
+function sessionRelay({ remote, epoch }: RelayContext, sessions: SessionGrants) {
+  const { instanceId, owner, family } = remote;
+  return {
+    signSession: async (holder) => {
+      if (AUTHORITIES[family].agents !== "many") {
+        throw notExecuted(
+          ErrorCode.Unimplemented,
+          "cannot attach to an agent in an environment",
+          "read cotal logs instead",
+        );
+      }
+      if (callerOf(holder).principal.owner !== owner) throw forbidden("let anyone but its owner attach");
+      return sessions.sign(holder, { instanceId, processEpoch: epoch });
+    },
+    openSession: async (args) => {
+      if (args.grant.instanceId !== instanceId) throw forbidden("open another manager's session");
+      return sessions.redeem(args);
+    },
+    closeSession: (grant) => sessions.close({ ...grant, instanceId }).then(() => null),
+  } satisfies Partial<RelayApi>;
+}

@@ -1,0 +1,124 @@
+/**
+ * Keeps a remote manager registered and connected (§13.6).
+ *
+ * Invariants
+ * 1. The manager is degraded while it is disconnected or its last renewal failed. Nothing here stops an agent.
+ * 2. Its private key is generated for each registration and never leaves this process.
+ * 3. It registers again only if the space no longer accepts that key, such as after a restore.
+ */
+import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { type ConnectOptions, type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
+import { inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { Registration, RegistrationStep } from "../../../shared/protocol/remote/authority-contract.ts";
+import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
+import { renewalInterval } from "../../../shared/trust/lifetimes.ts";
+
+/** Sends one step to the auth service, with the proof that the manager's family needs. */
+export type Register = (step: RegistrationStep) => Promise<Registration>;
+
+export type LinkOptions = {
+  readonly broker: Pick<ConnectOptions, "servers" | "tls">;
+  readonly register: Register;
+  /** Called for each new connection, but not when one reconnects. */
+  readonly onConnection: (connection: Connection, registration: Registration) => Promise<void>;
+  /** Called when the reason for being degraded changes. */
+  readonly onProblem: (problem: CotalError | undefined) => void;
+  readonly renewMs?: number | undefined;
+};
+
+const RENEW_MS = 60_000;
+const PING_MS = 5000;
+/** Slow enough to leave most of the user's sign-in rate limit to their other programs. */
+const BACKOFF = { baseMs: 1000, capMs: 15_000 };
+
+const disconnectedError = (): CotalError =>
+  notExecuted(ErrorCode.Unavailable, "it cannot reach the broker", "check the network");
+
+export class Link {
+  /** Why the manager is degraded. */
+  problem: CotalError | undefined;
+  readonly #options: LinkOptions;
+  #login: { readonly key: SigningKey; registration: Registration } | undefined;
+  #connection: Connection | undefined;
+  #renewalError: CotalError | undefined;
+  #wake = new AbortController();
+
+  constructor(options: LinkOptions) {
+    this.#options = options;
+  }
+
+  /** Registers or renews, and connects if necessary. */
+  async refresh(): Promise<void> {
+    const { register } = this.#options;
+    if (this.#login === undefined) {
+      await this.close();
+      const key = newKey("user");
+      this.#login = { key, registration: await register({ kind: "prepare", userKey: key.publicKey }) };
+    }
+    const login = this.#login;
+    const { sentinel, epoch } = login.registration;
+    login.registration = await register({
+      kind: sentinel === undefined ? "activate" : "renew",
+      userKey: login.key.publicKey,
+      epoch,
+    });
+    if (this.#connection?.nc.isClosed() !== false) await this.#connect(login.key, () => login.registration);
+  }
+
+  /** Renews until `stopping` aborts. Throws if the manager has been removed from the space. */
+  async maintain(stopping: AbortSignal): Promise<void> {
+    const { renewMs = renewalInterval(RENEW_MS) } = this.#options;
+    stopping.addEventListener("abort", () => this.#wake.abort());
+    for (let failures = 0; !stopping.aborted;) {
+      await pause(failures === 0 ? renewMs : Math.min(renewMs, backoffDelay(BACKOFF, failures - 1)), this.#wake.signal);
+      if (stopping.aborted) return;
+      this.#wake = new AbortController();
+      const error = await this.refresh().then(() => undefined, toCotalError);
+      if (error !== undefined && hasAuthorityEnded(error)) throw error;
+      if (error?.code === ErrorCode.Expired) this.#login = undefined;
+      failures = error === undefined ? 0 : failures + 1;
+      this.#renewalError = error;
+      this.#report();
+    }
+  }
+
+  async close(): Promise<void> {
+    const connection = this.#connection;
+    this.#connection = undefined;
+    await connection?.close();
+  }
+
+  async #connect(key: SigningKey, current: () => Registration): Promise<void> {
+    const { instanceId } = current();
+    const connection = await openConnection({
+      ...this.#options.broker,
+      name: instanceId,
+      inboxPrefix: inboxPrefix(instanceId, key.publicKey),
+      authenticator: { jwt: () => current().sentinel ?? "", sign: key.sign },
+      // Once it gives up, `maintain` opens another.
+      reconnect: { kind: "bounded", attempts: 3 },
+      pingMs: PING_MS,
+      onStatus: (status) => {
+        if (this.#connection !== undefined && !(status.type === "down" && status.expired)) this.#report();
+      },
+    });
+    try {
+      await this.#options.onConnection(connection, current());
+    } catch (thrown) {
+      await connection.close();
+      throw thrown;
+    }
+    this.#connection = connection;
+    void connection.closed.then(() => this.#wake.abort());
+  }
+
+  #report(): void {
+    const problem = this.#renewalError ?? (this.#connection?.isUp() === true ? undefined : disconnectedError());
+    if (problem?.message === this.problem?.message) return;
+    this.problem = problem;
+    this.#options.onProblem(problem);
+  }
+}

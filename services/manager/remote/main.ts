@@ -1,0 +1,50 @@
+/**
+ * The process that `cotal manager` starts. Its argument is its settings as JSON. The command registers for it, so it
+ * never receives a sign-in token or the operator's credential.
+ */
+import { once } from "node:events";
+import { createLog } from "../../../shared/daemon/log.ts";
+import { CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Register } from "./link.ts";
+import { type RemoteSettings, runRemoteManager } from "./manager.ts";
+import { type ManagerMessage, type RegisterReply, sendable } from "./messages.ts";
+
+const stopping = new AbortController();
+process.on("SIGTERM", () => stopping.abort());
+// The command was killed. The next one adopts the agents.
+process.on("disconnect", () => stopping.abort("keep"));
+
+/** A failure means that the command has exited, which `disconnect` reports. */
+const send = (message: ManagerMessage): Promise<unknown> => new Promise((resolve) => process.send?.(message, resolve));
+
+const register: Register = async (step) => {
+  void send({ kind: "register", step });
+  const [reply] = (await once(process, "message", { signal: stopping.signal })) as [RegisterReply];
+  if ("error" in reply) throw new CotalError(reply.error.code, reply.error.message, reply.error);
+  return reply.registration;
+};
+
+async function main(): Promise<void> {
+  try {
+    await runRemoteManager({
+      ...(JSON.parse(process.argv[2] ?? "") as RemoteSettings),
+      register,
+      signal: stopping.signal,
+      log: createLog({
+        service: "manager",
+        level: "info",
+        destination: { write: (line) => void send({ kind: "log", line }) },
+      }),
+      onReady: (instanceId) => void send({ kind: "ready", instanceId }),
+      onProblem: (problem) => {
+        if (!stopping.signal.aborted)
+          void send(problem ? { kind: "degraded", error: sendable(problem) } : { kind: "recovered" });
+      },
+    });
+  } catch (thrown) {
+    if (!stopping.signal.aborted) await send({ kind: "failed", error: sendable(toCotalError(thrown)) });
+  }
+  process.exit();
+}
+
+void main();

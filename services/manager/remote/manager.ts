@@ -1,0 +1,93 @@
+/** A manager outside the deployment. It has no key of the space, and answers only the space's own managers (§13.1). */
+import type { Connection } from "../../../shared/broker/connection/connect.ts";
+import type { Log } from "../../../shared/daemon/log.ts";
+import { compileContract } from "../../../shared/protocol/contract/contract.ts";
+import { EndpointName, Route } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Registration } from "../../../shared/protocol/remote/authority-contract.ts";
+import { PEER_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
+import { handlersOf, serveEndpoint } from "../../../shared/serve/serve.ts";
+import { type HostApi, runHostOperation } from "../host-api.ts";
+import type { HostSettings } from "../host/context.ts";
+import { lockDirectory } from "../instance.ts";
+import { operationsWithoutExecution } from "../no-execution.ts";
+import { type Hosting, startRemoteHosting } from "./hosting.ts";
+import { Link, type LinkOptions } from "./link.ts";
+
+export type RemoteSettings = {
+  readonly space: string;
+  /** `nats://host:port` or `tls://host:port`. */
+  readonly server: string;
+  /** Absent for a manager that runs no agents. */
+  readonly hosting?: HostSettings;
+};
+
+export type RemoteOptions = RemoteSettings &
+  Pick<LinkOptions, "register" | "onProblem" | "renewMs"> & {
+    readonly log: Log;
+    readonly onReady: (instanceId: string) => void;
+    /** Stops the manager and its agents. With the reason `keep`, the agents stay running for the next manager. */
+    readonly signal: AbortSignal;
+  };
+
+/** High, because requests wait for turns to end. */
+const CONCURRENCY = 1024;
+
+/** Resolves once stopped. Rejects if the first registration fails, or if the manager is removed from the space. */
+export async function runRemoteManager(options: RemoteOptions): Promise<void> {
+  const { space, server, hosting: settings, log, signal } = options;
+  const unlock = settings && lockDirectory(settings.data, "stop it, or choose another --name");
+  const broker = { servers: [server], ...(server.startsWith("tls:") && { tls: {} }) };
+  let hosting: Hosting | undefined;
+  let instanceId = "";
+  const link: Link = new Link({
+    ...options,
+    broker,
+    onConnection: (connection, registration) => {
+      ({ instanceId } = registration);
+      hosting?.use(connection, registration);
+      hosting ??=
+        settings &&
+        startRemoteHosting({ space, broker, settings, log, problem: () => link.problem }, connection, registration);
+      const operations = hosting?.operations ?? operationsWithoutExecution(instanceId);
+      const status: HostApi["status"] = async () => ({
+        ...(await operations.status(null)),
+        degraded: link.problem?.message,
+      });
+      return servePeers(connection, space, registration, { ...operations, status });
+    },
+  });
+  try {
+    await link.refresh();
+    options.onReady(instanceId);
+    await link.maintain(signal);
+  } finally {
+    await hosting?.close(signal.reason === "keep" ? "keep" : "stop");
+    await link.close();
+    unlock?.();
+  }
+}
+
+export async function servePeers(
+  { nc }: Connection,
+  space: string,
+  { instanceId, epoch }: Registration,
+  operations: HostApi,
+): Promise<void> {
+  await serveEndpoint({
+    nc,
+    space,
+    instanceId,
+    epoch,
+    endpoint: EndpointName.Manager,
+    onlyRoute: Route.Inst,
+    contract: compileContract([PEER_CLUSTER]),
+    handlers: handlersOf(PEER_CLUSTER, {
+      peer: (request) => runHostOperation((name, args) => operations[name](args), request),
+    }),
+    registrationRevision: () => undefined,
+    concurrency: CONCURRENCY,
+    perCaller: CONCURRENCY,
+    onServed: () => undefined,
+    now: () => performance.now(),
+  });
+}

@@ -1,0 +1,22 @@
+/** The messages between `cotal manager` and the manager process that it starts. */
+import type { CotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Registration, RegistrationStep } from "../../../shared/protocol/remote/authority-contract.ts";
+
+export type SentError = Pick<CotalError, "code" | "message" | "details"> & { readonly next?: string };
+
+/** Only one `register` is outstanding at a time. */
+export type ManagerMessage =
+  | { readonly kind: "register"; readonly step: RegistrationStep }
+  | { readonly kind: "ready"; readonly instanceId: string }
+  | { readonly kind: "recovered" }
+  | { readonly kind: "degraded" | "failed"; readonly error: SentError }
+  | { readonly kind: "log"; readonly line: string };
+
+export type RegisterReply = { readonly registration: Registration } | { readonly error: SentError };
+
+export const sendable = ({ code, message, next, details }: CotalError): SentError => ({
+  code,
+  message,
+  details,
+  ...(next && { next }),
+});

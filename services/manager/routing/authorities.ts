@@ -1,0 +1,33 @@
+/** Asks the auth service about the authorities of remote managers. */
+import pLimit from "p-limit";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import type { Call } from "../../../shared/client/rpc/caller.ts";
+import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
+import {
+  AUTHORITY_CLUSTER,
+  AUTHORITY_DEADLINE_MS,
+  type CheckArgs,
+} from "../../../shared/protocol/remote/authority-contract.ts";
+
+export type Authorities = {
+  /** Throws unless this process of the manager may act now. */
+  readonly check: (args: CheckArgs) => Promise<AuthorityRow>;
+  readonly revoke: (instanceId: string) => Promise<unknown>;
+};
+
+/** The auth service's default limit per caller and command. Each remote manager gets one of these slots at most. */
+const CONCURRENCY = 16;
+
+export function authorityClient(call: Call): Authorities {
+  addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
+  const [limit, enqueue] = [pLimit(CONCURRENCY), createKeyedTaskQueue()];
+  const check: Authorities["check"] = async (args) =>
+    AuthorityRow.parse((await call(EndpointName.Auth, "manager-check", args)).data);
+  return {
+    check: (args) => enqueue(args.instanceId, () => limit(check, args)),
+    revoke: (instanceId) =>
+      call(EndpointName.Auth, "authority-revoke", { instanceId }, { deadlineMs: AUTHORITY_DEADLINE_MS }),
+  };
+}

@@ -1,0 +1,64 @@
+/** Finds, lists and removes remote managers. A user sees only their own, and the operator sees all. */
+import { LIFECYCLE_UID } from "../../../shared/protocol/base/grammar.ts";
+import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { RemoteManager, RemoveAnswer } from "../../../shared/protocol/remote/remote-contract.ts";
+import { abandonName } from "../host/claims.ts";
+import { type RoutingContext, actsForAgent } from "./access.ts";
+
+export const noManagerError = (name: string): CotalError =>
+  notExecuted(ErrorCode.NotFound, `you have no manager named ${name}`, "list yours with cotal manager list");
+
+async function visibleRemotes({ state, systemOwner }: RoutingContext, owner: string): Promise<AuthorityRow[]> {
+  return (await state.remotes()).filter(
+    (remote) => remote.state !== "revoked" && [remote.owner, systemOwner].includes(owner),
+  );
+}
+
+async function findRemote(context: RoutingContext, owner: string, wanted: string): Promise<AuthorityRow | undefined> {
+  const visible = await visibleRemotes(context, owner);
+  const matches = visible.filter(({ name }) => name === wanted);
+  const byId = visible.find(({ instanceId }) => instanceId === wanted);
+  if (byId !== undefined || matches.length < 2) return byId ?? matches[0];
+  throw badRequest(`${matches.length} managers are named ${wanted}`, "use an id from cotal manager list");
+}
+
+/** Returns the instance id for the `on` argument of a spawn. */
+export async function resolveManager(context: RoutingContext, owner: string, on: string): Promise<string> {
+  const remote = await findRemote(context, owner, on);
+  if (remote?.owner === owner) return remote.instanceId;
+  if (LIFECYCLE_UID.test(on) && (await context.state.remote(on)) === undefined) return on;
+  throw noManagerError(on);
+}
+
+export async function listRemotes(context: RoutingContext, caller: Caller): Promise<RemoteManager[]> {
+  const describe = async ({ instanceId, name, owner, family, expires }: AuthorityRow): Promise<RemoteManager> => {
+    const status = await context.fleet.call(instanceId, "status", null).catch(() => undefined);
+    return { instanceId, name, owner, family, expires, status };
+  };
+  return Promise.all((await visibleRemotes(context, caller.principal.owner)).map(describe));
+}
+
+export async function removeRemote(context: RoutingContext, caller: Caller, wanted: string): Promise<RemoveAnswer> {
+  if (await actsForAgent(context, caller)) {
+    throw notExecuted(ErrorCode.PermissionDenied, "a managed agent cannot remove a manager", "ask its owner");
+  }
+  const instanceId = (await findRemote(context, caller.principal.owner, wanted))?.instanceId;
+  if (instanceId === undefined) throw noManagerError(wanted);
+  const names = (await context.state.heldNames()).filter(({ manager }) => manager === instanceId);
+  await context.authorities.revoke(instanceId);
+  await Promise.all(names.map((row) => abandonName(context, row)));
+  context.log.info("Removed a remote manager", { instanceId, by: dotForm(caller.principal) });
+  return { instanceId, agents: names.map(({ name }) => name) };
+}
+
+/** Revokes the agents of managers that have expired or been revoked. This also finishes an interrupted removal. */
+export async function retireStrandedAgents(context: RoutingContext): Promise<void> {
+  const ended = (await context.state.remotes()).filter((remote) => !isInForce(remote, Date.now()));
+  if (ended.length === 0) return;
+  const ids = new Set(ended.map(({ instanceId }) => instanceId));
+  const names = (await context.state.heldNames()).filter(({ manager }) => ids.has(manager));
+  await Promise.all(names.map((row) => abandonName(context, row)));
+}
