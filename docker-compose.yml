@@ -249,6 +249,7 @@ services:
       # Not in the workspace, where agents could write them.
       COTAL_MANAGER_PERSONAS: /personas
       COTAL_MANAGER_CAPACITY: ${COTAL_MANAGER_CAPACITY:-}
+      COTAL_MANAGER_EXECUTION: ${COTAL_MANAGER_EXECUTION:-}
       # The image's cache belongs to another user.
       NODE_COMPILE_CACHE: /managed/.compiled
     # The agents' API keys.

@@ -59,7 +59,7 @@ export function registerManager(program: Command): void {
   handle<GuestOptions>(
     withDirectories(group.command("guest <bootstrap-file>"))
       .description("Run the manager of an environment. An environment provider starts this, as root.")
-      .option("--data <dir>", "where it stores its secrets and its agent's files", "/var/lib/cotal/guest"),
+      .option("--data <dir>", "where it stores its secrets and its agent's files", "/var/lib/cotal-guest"),
     guest,
   );
   handle<PlatformOptions>(

@@ -73,12 +73,11 @@ export function registerAsPerson(
   };
 }
 
-export function registerAsEnvironment({ exchange, plaintext = false, v: _, server: __, ...proof }: Guest): Register {
+export function registerAsEnvironment(guest: Guest): Register {
+  const { exchange: url, plaintext = false, space, owner, environmentId, bootstrapSecret, secret } = guest;
+  const proof = { space, owner, environmentId, bootstrapSecret, secret };
   return (request) =>
-    send({ url: exchange, plaintext }, AuthorityPath.Environment, { ...proof, request }, [
-      proof.secret,
-      proof.bootstrapSecret,
-    ]);
+    send({ url, plaintext }, AuthorityPath.Environment, { ...proof, request }, [secret, bootstrapSecret]);
 }
 
 /** Moves a bootstrap file's contents into `data`, with a new secret, before anything is sent. A restart finds them there. */

@@ -21,7 +21,7 @@ export type EdgeSettings = FaceSettings & {
 };
 
 export type EdgeSource = EdgeSettings &
-  Pick<FaceSource, "call"> & {
+  Pick<FaceSource, "plane"> & {
     readonly space: string;
     readonly keys: AuthKeys;
     readonly authority: FaceSource["authority"];

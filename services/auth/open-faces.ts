@@ -40,9 +40,8 @@ import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
 import type { Chat } from "./plane/chat/chat.ts";
 import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
 import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
-import type { Call } from "../../shared/client/rpc/caller.ts";
-import { registrationRoutes } from "./managers/routes.ts";
 import { publishedKeys } from "../../shared/trust/bearer.ts";
+import { type RegistrationRouteOptions, registrationRoutes } from "./managers/routes.ts";
 
 export type FaceSettings = {
   readonly idp:
@@ -82,8 +81,8 @@ export type FaceSource = FaceSettings & {
   readonly keys: FaceKeys;
   readonly authority: Authority & Pick<ActorAdministration, "retireRevoked">;
   readonly chat: Chat;
-  /** Calls the authority plane. Without it, managers cannot register. */
-  readonly call?: Call;
+  /** Without it, managers cannot register. */
+  readonly plane?: Pick<RegistrationRouteOptions, "call" | "ledger">;
   readonly limits: ConnectLimits;
   /** The `iss` and `aud` of this space's bearer tokens. */
   readonly scope: { readonly issuer: string; readonly audience: string };
@@ -171,7 +170,7 @@ const clock = (): number => performance.now();
 function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly FaceRoute[] {
   // Shared by all routes of a face, so that switching routes gains no extra attempts.
   const budget = createProbingBudget(source.probes, clock);
-  const { space, keys, authority, limits, scope, sentinel, clientServers, exchanges, dmReader, call } = source;
+  const { space, keys, authority, limits, scope, sentinel, clientServers, exchanges, dmReader, plane } = source;
   const { ownerSecret } = keys;
   const exchange = createExchange({
     space,
@@ -210,9 +209,9 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
       now: Date.now,
       onEvent: source.onChat,
     }),
-    ...(call === undefined
+    ...(plane === undefined
       ? []
-      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, call }, face)),
+      : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...plane }, face)),
     signInRoute(source.idp, face === Face.Loopback),
   ];
 }

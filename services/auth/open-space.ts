@@ -141,7 +141,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       keys,
       authority,
       ledger,
-      call,
+      plane: { call, ledger },
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),
       connection: limits.agent,

@@ -3,15 +3,17 @@
  * Three ports are forwarded into it, as `ssh -L` would. It needs root, `unshare`, `nsenter` and `ip`.
  */
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { connect as connectTcp, createServer } from "node:net";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { daemonEnv } from "../../launcher/plane-settings.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
 import { agentsOf } from "../../shared/client/agents/index.ts";
 import { LocalExchangeFile } from "../../shared/protocol/api/exchange-shapes.ts";
 import { newAuthority } from "../support/certificates.ts";
+import { cli, startCli } from "../support/cli.ts";
 import { spawnDaemon } from "../support/daemon-process.ts";
 import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 import { freePort } from "../support/nats-server.ts";
@@ -205,3 +207,45 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
     test("is disconnected with its agents when its user is revoked", () => expectRevocationDisconnects(space, laptop));
   },
 );
+
+test("after a restore, a remote manager registers again and its agent returns", { timeout: 240_000 }, async () => {
+  await using resources = new AsyncDisposableStack();
+  const original = resources.adopt(await startManagedSpace(), ({ stop }) => stop());
+  const { workspace } = createWorkspace(join(original.root, "laptop"));
+  const run = async ({ plane }: ManagedSpace): Promise<() => Promise<unknown>> => {
+    const command = startCli(["manager", "--name", "laptop", "--workspace", workspace, "--state", plane.state]);
+    const stop = () => (command.process.kill("SIGINT"), command.ended);
+    resources.defer(async () => void (await stop()));
+    await command.waitForOutput("Ready", POLL.timeout);
+    return stop;
+  };
+  await original.plane.json(
+    "actor",
+    "grant",
+    "cli",
+    "--subscribe",
+    ">",
+    "--publish",
+    ">",
+    "--capability",
+    CAPABILITIES,
+  );
+  const stopManager = await run(original);
+  const before = await original.agents.spawn({ persona: "coder" });
+  await original.agents.turn({ agent: before, prompt: "work 0" });
+  const backup = join(original.root, "backup");
+  await original.plane.json("backup", "main", backup);
+  expect(await stopManager()).toMatchObject({ code: 0 });
+  await original.plane.json("down");
+
+  const dataIn = (state: string): string => planePaths(state).remoteManager("main", "laptop");
+  const restored = await startManagedSpace({}, async (state, port) => {
+    expect(await cli(["restore", backup, "--state", state, "--port", String(port)])).toMatchObject({ code: 0 });
+    cpSync(dataIn(original.plane.state), dataIn(state), { recursive: true });
+  });
+  resources.defer(restored.stop);
+  expect(await restored.plane.json("manager", "list")).toMatchObject([{ instanceId: before.manager }]);
+  await run(restored);
+  const after = await untilAgent(restored.agents, "coder", { state: "idle", manager: before.manager, turns: 1 });
+  expect(after.uid).not.toBe(before.uid);
+});

@@ -11,7 +11,7 @@ import {
   readAuthority,
   requireAuthority,
 } from "../../../shared/ledger/authority/records.ts";
-import type { Row } from "../../../shared/ledger/store.ts";
+import type { LedgerStore, Row } from "../../../shared/ledger/store.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { type AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
@@ -54,20 +54,23 @@ export async function admitEnvironment(deps: PlaneDeps, args: AdmitArgs): Promis
   return ref;
 }
 
-export async function proveEnvironment(
-  deps: PlaneDeps,
-  args: Extract<RegisterArgs, { family: typeof family }>,
-): Promise<AuthorityRef> {
-  const { owner, environmentId, bootstrapDigest, managerDigest } = args;
-  const ref = refOf(owner, environmentId);
-  const bootstrap = (await readAuthority(deps.ledger, ref.instanceId))?.value.bootstrap;
-  if (bootstrap?.digest !== bootstrapDigest)
-    throw notExecuted(ErrorCode.Unauthenticated, "invalid environment or secret", NEXT);
+type Proof = Omit<Extract<RegisterArgs, { family: typeof family }>, "family" | "request">;
+
+/** An unknown environment and a wrong secret get the same error. */
+export async function requireBootstrap(ledger: LedgerStore, proof: Proof): Promise<AuthorityRef> {
+  const ref = refOf(proof.owner, proof.environmentId);
+  if ((await readAuthority(ledger, ref.instanceId))?.value.bootstrap?.digest === proof.bootstrapDigest) return ref;
+  throw notExecuted(ErrorCode.Unauthenticated, "invalid environment or secret", NEXT);
+}
+
+export async function proveEnvironment(deps: PlaneDeps, proof: Proof): Promise<AuthorityRef> {
+  const { managerDigest } = proof;
+  const ref = await requireBootstrap(deps.ledger, proof);
   const found = await requireAuthority(deps, ref);
   if (found.value.managerDigest === managerDigest) return ref;
   if (found.value.managerDigest !== undefined)
     throw notExecuted(ErrorCode.Conflict, "another manager has used the bootstrap file", NEXT);
-  if (bootstrap.expires * 1000 <= deps.now()) throw denied("the bootstrap file has expired", NEXT);
+  if ((found.value.bootstrap?.expires ?? 0) * 1000 <= deps.now()) throw denied("the bootstrap file has expired", NEXT);
   await update(deps, found, { managerDigest });
   return ref;
 }

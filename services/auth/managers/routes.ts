@@ -6,8 +6,12 @@
  * 2. Neither route needs the access secret, which would let its holder sign in as the development issuer's user.
  */
 import { hash } from "node:crypto";
+import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
+import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import type { LedgerStore } from "../../../shared/ledger/store.ts";
+import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
@@ -29,6 +33,7 @@ import { createInFlight } from "../edge/in-flight.ts";
 import type { ProbingBudget } from "../edge/probing-budget.ts";
 import { type FaceResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "../edge/refusals.ts";
 import type { Authority } from "../plane/authority-type.ts";
+import { requireBootstrap } from "./environments.ts";
 
 export type RegistrationRouteOptions = {
   readonly space: string;
@@ -37,33 +42,44 @@ export type RegistrationRouteOptions = {
   readonly authority: Pick<Authority, "enrol">;
   readonly limits: ConnectLimits;
   readonly budget: ProbingBudget;
+  readonly ledger: LedgerStore;
   readonly call: Call;
 };
 
-/** Concurrent requests per route and listener. Together they stay within the plane's limit per caller. */
-const MAX_PEOPLE = 8;
-const MAX_ENVIRONMENTS = 4;
+/** Returns the request for the plane, or the response that refuses it. */
+type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promise<RegisterArgs | FaceResponse>;
+
+/** Concurrent requests per listener. */
+const MAX_REQUESTS = 128;
+/** Two listeners together stay within the plane's limit per caller. Each owner gets one of these slots at most. */
+const MAX_FORWARDED = 8;
 
 export function registrationRoutes(options: RegistrationRouteOptions, face: Face): FaceRoute[] {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
-  const route = (path: string, concurrency: number, register: typeof registerPerson): FaceRoute => {
-    const inFlight = createInFlight(concurrency);
-    const handle: FaceRoute["handle"] = async (body, peer) => {
-      const { answer } = await inFlight.limitTotal(async () => ({
-        answer: await register(options, body).catch(errorResponse),
-      }));
+  const [inFlight, enqueue, limit] = [createInFlight(MAX_REQUESTS), createKeyedTaskQueue(), pLimit(MAX_FORWARDED)];
+  const register = async (authenticate: Authenticate, body: unknown): Promise<{ answer: FaceResponse }> => {
+    const args = await authenticate(options, body).catch(errorResponse);
+    if ("status" in args) return { answer: args };
+    const send = (): Promise<FaceResponse> => limit(forward, options, args).catch(errorResponse);
+    return inFlight.limitOwner(args.owner, async () => ({ answer: await enqueue(args.owner, send) }));
+  };
+  const route = (path: string, authenticate: Authenticate): FaceRoute => ({
+    method: "POST",
+    path,
+    guarded: false,
+    handle: async (body, peer) => {
+      const { answer } = await inFlight.limitTotal(() => register(authenticate, body));
       const isAnonymous = answer === MALFORMED || Reflect.get(answer.body, "code") === ErrorCode.Unauthenticated;
       return options.budget(answer, peer, !isAnonymous);
-    };
-    return { method: "POST", path, guarded: false, handle };
-  };
+    },
+  });
   return [
-    route(AuthorityPath.Manager, MAX_PEOPLE, face === Face.Loopback ? registerPerson : async () => LOOPBACK_ONLY),
-    route(AuthorityPath.Environment, MAX_ENVIRONMENTS, registerEnvironment),
+    route(AuthorityPath.Manager, face === Face.Loopback ? authenticatePerson : async () => LOOPBACK_ONLY),
+    route(AuthorityPath.Environment, authenticateEnvironment),
   ];
 }
 
-async function registerPerson(options: RegistrationRouteOptions, body: unknown): Promise<FaceResponse> {
+async function authenticatePerson(options: RegistrationRouteOptions, body: unknown): ReturnType<Authenticate> {
   const parsed = ManagerRequest.safeParse(body).data;
   if (parsed?.space !== options.space) return MALFORMED;
   const { space: _, idToken, ...args } = parsed;
@@ -75,15 +91,17 @@ async function registerPerson(options: RegistrationRouteOptions, body: unknown):
   if (exceeded !== undefined) return rateLimited(exceeded);
   // This counts as a sign-in, and so extends the root credential on which the manager's logins depend.
   await options.authority.enrol(who, { by: "person", ...person, name: args.actor });
-  return forward(options, { family: "manager-service", ...args, ...who });
+  return { family: "manager-service", ...args, ...who };
 }
 
-async function registerEnvironment(options: RegistrationRouteOptions, body: unknown): Promise<FaceResponse> {
+async function authenticateEnvironment(options: RegistrationRouteOptions, body: unknown): ReturnType<Authenticate> {
   const parsed = EnvironmentRequest.safeParse(body).data;
   if (parsed?.space !== options.space) return MALFORMED;
   const { space: _, bootstrapSecret, secret, ...args } = parsed;
   const digests = { bootstrapDigest: hash("sha256", bootstrapSecret), managerDigest: hash("sha256", secret) };
-  return forward(options, { family: "environment-manager", ...args, ...digests });
+  const { instanceId } = await requireBootstrap(options.ledger, { ...args, ...digests });
+  const exceeded = options.limits.chargePrincipal(servingPrincipal(args.owner, instanceId));
+  return exceeded === undefined ? { family: "environment-manager", ...args, ...digests } : rateLimited(exceeded);
 }
 
 async function forward({ call }: RegistrationRouteOptions, args: RegisterArgs): Promise<FaceResponse> {
