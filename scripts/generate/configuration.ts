@@ -133,7 +133,7 @@ export function generateConfiguration(): Generated[] {
     ),
     "Of the daemon settings in your shell, `cotal up` passes on only `COTAL_DELIVERY_*`, `COTAL_WORKFLOW_*` and",
     "`COTAL_SERVING_*` (except their key folders and port file), and `COTAL_MANAGER_CAPACITY`,",
-    "`COTAL_MANAGER_WORKSPACE` and `COTAL_MANAGER_PERSONAS`.\n",
+    "`COTAL_MANAGER_EXECUTION`, `COTAL_MANAGER_WORKSPACE` and `COTAL_MANAGER_PERSONAS`.\n",
     "## Ports\n",
     `Under \`cotal up\` the broker listens on 127.0.0.1, on port ${DEFAULT_PORT} unless you pass \`--port\`. The state directory`,
     "remembers the port. Each daemon serves `/livez`, `/readyz` and `/metrics` on its own port, which it logs.",

@@ -75,7 +75,7 @@ const PROOF_LABELS: Readonly<Record<AuthenticationKind, string>> = {
 function views(): string {
   const rows = Object.entries(VIEWS).map(([name, { faces, proof, scope, unissued }]) => [
     code(name),
-    unissued === true ? "none yet" : faces.join(", "),
+    unissued === true ? "none" : faces.join(", "),
     proof.map((kind) => PROOF_LABELS[kind]).join(", or "),
     scope === undefined ? "none" : code(scope),
   ]);
