@@ -53,7 +53,7 @@ describe("an open space", () => {
     expect(textsOf(got)).toEqual(["in between"]);
   });
 
-  test("up and status warn that identities are not verified", async () => {
+  test("W9.01 up and status warn that identities are not verified", async () => {
     const again = await cli(["up", "--detach", "--state", plane.state]);
     expect(again.out).toContain("OPEN SPACE");
     expect((await plane.run("status")).out).toContain("identities are not verified");
@@ -82,6 +82,12 @@ describe("an open space", () => {
     expect((await plane.run("space", "show", "--space", "second")).code).toBe(0);
     const typo = await plane.run("space", "show", "--space", "typo", "--json");
     expect([typo.code, typo.items()[0]?.["code"]]).toEqual([3, "unavailable"]);
+  });
+
+  test("F1.09 hosts no runs", async () => {
+    const { code, err } = await plane.run("run", "list");
+    expect(code).not.toBe(0);
+    expect(err).toContain("workflows need the auth mode user");
   });
 
   test("a join link without a secret is enough to enter", async () => {

@@ -36,7 +36,7 @@ test("goals that run or are submitted while the broker is killed all finish", as
   await expectSettled(await space.store(), endpoint);
 }, 120_000);
 
-test("W134.07 a crash before or after any write leaves one decision and one result", async () => {
+test("W134.07 W134.10 a crash before or after any write leaves one decision and one result", async () => {
   await space.provisioner.kill("SIGTERM");
   await space.provisioner.restart();
   await expectRecoveryFromEveryCrash(space, async (point) => {

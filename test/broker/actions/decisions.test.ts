@@ -7,7 +7,7 @@ import { writeStatus } from "../../../services/provisioner/service-records.ts";
 import { deferred } from "../../../shared/async/deferred.ts";
 import { apiRequest } from "../../../shared/broker/api.ts";
 import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { readDecision } from "../../../shared/broker/journal/facts.ts";
+import { readDecision, readEffect } from "../../../shared/broker/journal/facts.ts";
 import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { deleteConsumer, streamState } from "../../../shared/broker/streams/ensure.ts";
@@ -16,7 +16,7 @@ import { CheckAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts"
 import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
 import { digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { effectsDurable } from "../../../shared/protocol/journal/subjects.ts";
+import { effectsDurable, decisionSubject } from "../../../shared/protocol/journal/subjects.ts";
 import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import {
   type Job,
@@ -32,6 +32,7 @@ import { expectQuarantined } from "../../support/malformed-submissions.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
+import { encodeJson } from "../../../shared/protocol/base/json.ts";
 
 const names = spaceNames("main");
 let space: TestSpace;
@@ -145,6 +146,32 @@ test("W134.06 W134.08 twenty writers that race duplicate and conflicting submiss
 });
 
 test("W134.10 malformed submissions are quarantined while valid work proceeds", () => expectQuarantined(space, 200));
+
+test.each([
+  [names.epj, "canon_com_example_jobs", "epj.com_example_jobs.>"],
+  [names.epf, "eff_com_example_jobs", "epf.com_example_jobs.dec.>"],
+  [names.eptRequest, "timerw_main", "ept.*.*.*.*.schedule"],
+])("PD.09 %s has the consumer %s, with one exact filter", async (stream, name, filter) => {
+  expect((await store.request(jsApi.consumerInfo(stream, name), "", { timeout: 20_000 })).json()).toMatchObject({
+    config: { durable_name: name, filter_subject: `cotal.main.${filter}`, ack_policy: "explicit" },
+  });
+});
+
+test("W134.16 work completes although nothing consumes events", async () => {
+  expect(await (await alice.submit(jobs.endpoint, "run", { text: "quiet" })).result()).toEqual({ text: "quiet" });
+  expect(await collect(consumersOf(store, names.epe))).toEqual([]);
+});
+
+test("PD.11 an accepted command whose target is gone is recorded as cancelled, and does not run", async () => {
+  await (await alice.submit(jobs.endpoint, "log", { text: "" }, { id: "template" })).result();
+  const target = { ...alice.me.principal, lifecycleUid: "z".repeat(26) };
+  const accepted = encodeJson({ ...(await decisionOf("template")), id: "orphan", target });
+  await createWriter({ nc: store }).create(names.epf, decisionSubject("main", ref("orphan")), accepted);
+  await expect
+    .poll(() => readEffect({ store, space: "main" }, ref("orphan")), { timeout: 25_000 })
+    .toMatchObject({ outcome: "cancelled", cancelled: { target: target.lifecycleUid } });
+  expect(runs).not.toContain("orphan");
+});
 
 test("W134.11 work runs from its acceptance, without the submission", async () => {
   await decide(await journalFor(), jobs.endpoint, { ...rawSubmission(ref("unstored")), seq: 1e9, headerNames: [] });

@@ -3,7 +3,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { type NatsConnection, NoRespondersError, RequestError } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams, streamState } from "../../../shared/broker/streams/ensure.ts";
+import { ensureStreams, streamState, deleteConsumer } from "../../../shared/broker/streams/ensure.ts";
 import { allRows } from "../../../shared/broker/storage/reads.ts";
 import { transferStream } from "../../../shared/broker/streams/resources.ts";
 import { createCaller } from "../../../shared/client/rpc/caller.ts";
@@ -472,6 +472,14 @@ describe("dm-reader", () => {
     };
     return { id: `${owner}.${actor}`, token, options };
   }
+
+  test("W8.09 fails if its consumer is missing, and does not create one", async () => {
+    const reader = await openDmReader({ ...(await mailbox("missing")).options, limits: { pullExpiresMs: 1000 } });
+    closers.push(() => reader.close());
+    await deleteConsumer(store, "DM_main", dmDurable({ owner, actor: "missing" }, reader.lifecycleUid));
+    expect(await failure(reader.inbox()[Symbol.asyncIterator]().next())).toMatchObject({ code: "not-found" });
+    expect(reader.state()).toBe("missing");
+  }, 60_000);
 
   test("W8.09 W9.11 W10.19 can only read its inbox, and returns unhandled messages", async () => {
     const { id, options } = await mailbox("read");

@@ -322,7 +322,7 @@ describe("W8.10 current permissions apply", () => {
 });
 
 describe("W4.06 W4.07 mentions on a live channel", () => {
-  test("W6.03 reach only the one online actor with that name and read access", async () => {
+  test("W6.03 W6.13 reach only the one online actor with that name and read access", async () => {
     await rig.config("loud", { deliveryClass: "live" });
     const ann = await rig.member("Ann", ["loud"]);
     const out = await rig.member("outsider", ["elsewhere"]);
@@ -334,6 +334,8 @@ describe("W4.06 W4.07 mentions on a live channel", () => {
       await until("it writes", () => running.events.some(({ type }) => type === "claimed"));
       await rig.post("loud", "nobody");
       await rig.post("loud", "ann", { mentions: ["ann", "outsider", "unknown"] });
+      // A malformed record does not make an actor online.
+      await rig.present(bob1, 7 as never);
       await rig.post("loud", "both away", { mentions: ["bob"] });
       await rig.passed(await rig.frontier());
       await rig.present(bob2);

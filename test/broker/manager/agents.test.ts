@@ -2,7 +2,7 @@
 import { existsSync, globSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, onTestFinished } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
 import {
   type AgentInfo,
@@ -17,6 +17,11 @@ import { CotalError, Plane, type Session } from "../../../shared/client/index.ts
 import { matching } from "../../support/cli.ts";
 import { type ManagedSpace, collect, personaText, startManagedSpace, untilAgent } from "../../support/managed-space.ts";
 import { expectOnlyListedRunners } from "../../support/manager-scenarios.ts";
+import { startLink } from "../../support/tcp-link.ts";
+import { until } from "../../support/until.ts";
+import { connectStoreObserver } from "../../support/store-observer.ts";
+import { allRows } from "../../../shared/broker/storage/reads.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
 
 const DENIED = { code: "permission-denied" };
 const POLL = { timeout: 60_000 };
@@ -349,3 +354,39 @@ describe("personas that a client defines", () => {
     expect((await agents.personas("lost")).personas).toHaveLength(1);
   });
 });
+
+test("PB.04 a launch is settled once its spawn has a result", async () => {
+  const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+  onTestFinished(close);
+  const launches = async () =>
+    (await collect(allRows(nc, "cotal_records_main", { filter: "goaleff.>", limit: 100 }))).map(({ data }) =>
+      parseJson(data),
+    );
+  await expect.poll(launches, POLL).toContainEqual(expect.objectContaining({ phase: "settled" }));
+}, 90_000);
+
+test("W61.05 W61.06 W61.08 W61.11 a manager answers probes only while connected, as a new instance each time", async () => {
+  const probe = async () => (await space.session.liveness(Plane.Manager)).instance;
+  const seen = new Set<string>();
+  const untilInstances = (count: number) =>
+    until(
+      `${count} instances have answered`,
+      async () => {
+        const instance = await probe();
+        return instance !== undefined && seen.add(instance).size >= count;
+      },
+      POLL.timeout,
+    );
+  await untilInstances(1);
+  const [first] = seen;
+  const link = await startLink(space.plane.port);
+  const second = space.startManager("second", { COTAL_SERVERS: link.url });
+  await second.ready;
+  await untilInstances(2);
+  link.cut();
+  link.stall();
+  for (let probes = 0; probes < 10; probes += 1) expect([first, undefined]).toContain(await probe());
+  link.resume();
+  await untilInstances(3);
+  await second.kill("SIGTERM");
+}, 180_000);

@@ -56,6 +56,11 @@ const args = (over: Partial<MintArgs> = {}): MintArgs => ({
 });
 
 describe("a mint", () => {
+  test("W131L.01 is in the ledger by the time it is returned", async () => {
+    const { uid, userKey, expires } = (await space.mint({ actor: "recorded" })).view;
+    expect(await row("auth", `cred.${uid}.${userKey}`)).toMatchObject({ state: "active", exp: expires });
+  });
+
   test("W8.05, W8.23, W131.17: the inbox begins after what is stored, and names carry the lifecycle", async () => {
     const sender = await space.mint({ actor: "sender" });
     const nc = await space.connect(sender);

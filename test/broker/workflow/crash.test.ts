@@ -21,6 +21,8 @@ import {
 import { SAMPLE_PROGRAMS } from "../../support/workflow-programs.ts";
 import { approveWhenAsked, expectSampleResult } from "../../support/workflow-samples.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflow-space.ts";
+import { hash } from "node:crypto";
+import { z } from "zod";
 
 vi.setConfig({ testTimeout: 150_000 });
 
@@ -146,8 +148,8 @@ test("F1.01 a run whose journal has lost its end is paused, reported, and can be
   await space.untilState(runId, "cancelled");
 });
 
-test("F2.06 F2.08 F2.14 a failed run keeps its agent, a fork adopts it, and a cancel despawns it mid-turn", async () => {
-  await openHost();
+test("F1.06 F2.06 F2.08 F2.14 a failed run keeps its agent, a fork adopts it, and a cancel despawns it mid-turn", async () => {
+  const { store } = (await openHost()).host;
   const agents = agentsOf(space.session);
   const opening = `
     const coder = await spawn("coder", { onFork: "adopt" });
@@ -165,6 +167,12 @@ test("F2.06 F2.08 F2.14 a failed run keeps its agent, a fork adopts it, and a ca
   const [agent] = (await agents.list({ run: failed.runId })).agents;
   await until("the agent is working", async () => (await agents.get(agent ?? "")).state === "working");
   expect((await space.plane.run("logs", agent?.name ?? "")).out).toContain("Notice from the workflow");
+  const { requestId } = (await readJournal(store, failed.runId)).entries.find(({ kind }) => kind === "notify") ?? {};
+  const ids = [{ agent: agent?.name }, { addressee: agent?.name, requestId }].map((value) =>
+    hash("sha256", JSON.stringify(value), "base64url"),
+  );
+  const notice = await store.records.require(`notice.workflow.${failed.runId}.${ids.join(".")}.spec`, z.unknown());
+  expect(notice.value).toMatchObject({ addressee: agent?.name, fact: { decision: "scope" } });
   const watching = await space.runs.fork(failed.runId, {
     step: "slow",
     source: `${opening} await monitor(coder); await wait(down(coder));`,

@@ -1,5 +1,5 @@
 /** Runs on a real space: effects, permissions, and the commands that control runs. */
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi, onTestFinished } from "vitest";
 import { z } from "zod";
 import { setSchedule } from "../../../services/workflow/commands/schedules.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
@@ -9,12 +9,13 @@ import { runsOf } from "../../../shared/client/runs/runs.ts";
 import { RUN_TOOL } from "../../../shared/mcp/run-tool.ts";
 import type { ToolContext } from "../../../shared/mcp/tool.ts";
 import { HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { Admission, RunSpec, RunStatus } from "../../../shared/protocol/run/records.ts";
+import { Admission, RunSpec, RunStatus, journalSubject } from "../../../shared/protocol/run/records.ts";
 import { ScheduleRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { matching } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import type { TestHost } from "../../support/workflow-host.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflow-space.ts";
+import { connectStoreObserver } from "../../support/store-observer.ts";
 
 vi.setConfig({ testTimeout: 60_000 });
 
@@ -69,6 +70,21 @@ describe("a run", () => {
     const { chunked, ...cached } = await readJournal(first.host.store, runId);
     expect(chunked.entries).toBe(12);
     expect(await readJournal(first.host.store, runId, { skipDamage: true })).toMatchObject(cached);
+  });
+
+  test.each(
+    Object.entries({ version: { v: 2 }, run: { run: "other" }, gap: { n: 2 }, kind: { kind: "x" }, field: { x: 1 } }),
+  )("F1.03 has a damaged journal if a record has an unexpected %s", async (run, change) => {
+    const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+    onTestFinished(close);
+    const append = (fields: object) => {
+      const record = JSON.stringify({ v: 1, kind: "step", run, at: 1, entry: {}, ...fields });
+      return nc.request(journalSubject("main", run), record, { timeout: 20_000 });
+    };
+    await append({ n: 0 });
+    expect((await readJournal(first.host.store, run)).entries).toHaveLength(1);
+    await append({ n: 1, ...change });
+    await expect(readJournal(first.host.store, run)).rejects.toThrow("journal is damaged");
   });
 
   test("is started once per key", async () => {
@@ -263,7 +279,7 @@ describe("changing a run", () => {
     expect(await first.host.store.records.list(`migration.workflow.${runId}.>`, z.unknown())).toHaveLength(2);
   });
 
-  test("F2.14 a fork reuses the steps before its cut and the parent's random numbers", async () => {
+  test("F1.08 F2.14 a fork has its own admission, and reuses the steps before its cut and the parent's random numbers", async () => {
     const parent = await space.finish(
       `await ${callStep("write", "kept")}; await ${callStep("echo", "cut")}; cotal.output(random());`,
     );
@@ -271,6 +287,9 @@ describe("changing a run", () => {
     const fork = await space.runs.result((await space.runs.fork(parent.runId, { step: "echo" })).runId);
     expect(fork).toMatchObject({ output: parent.output, forkedFrom: { run: parent.runId, step: "/call:echo#0" } });
     expect([space.callsWith("kept").length, space.callsWith("cut").length]).toEqual([1, 2]);
+    const admitted = async ({ runId }: typeof fork) =>
+      (await first.host.store.admission.require(`admission.v1.workflow.${runId}`, Admission)).value.identity.uid;
+    expect(await admitted(fork)).not.toBe(await admitted(parent));
   });
 
   test("two hosts start one run per tick, and skip ticks while it is unfinished", async () => {

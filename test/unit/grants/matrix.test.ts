@@ -296,6 +296,16 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
     );
   });
 
+  test("W61.10 a manager can only receive and answer probes of its own plane", () => {
+    const live = profileRows("supervisor", EXAMPLE_HOLDERS.supervisor).filter(({ subject }) =>
+      subject.includes(".live."),
+    );
+    expect(live.map(({ subject }) => subject)).toEqual([
+      "cotal.main.live.manager.*.*",
+      "cotal.main.live.manager.*.*.reply.>",
+    ]);
+  });
+
   test("observers and admins cannot access other callers' ep subjects", () => {
     for (const name of ["observer", "admin"] as const) {
       const { principal, uid } = EXAMPLE_HOLDERS[name].holder;
@@ -625,6 +635,13 @@ describe("the daemons' profiles", () => {
       "$KV.cotal_records_main.svc.*.*.spec",
       "$KV.cotal_records_main.svc.*.*.status",
     ]);
+  });
+
+  test.each(["supervisor", "workflow"] as const)("W131.02 %s cannot write a reservation, head or gate", (name) => {
+    const writes = rowsOf(name).filter(({ op, subject }) => op === "pub" && subject.startsWith("$KV"));
+    const ledger = /^\$KV\.(?:[*>]|cotal_auth_main|cotal_records_main\.(?:[*>]|lifecycle|uid))/;
+    expect(writes.length).toBeGreaterThan(0);
+    expect(writes.filter(({ subject }) => ledger.test(subject))).toEqual([]);
   });
 
   test("PD.08 the auth service writes the ledger's families, the claim of its plane and read lists; it reads by leader only", () => {
