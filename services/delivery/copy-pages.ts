@@ -6,6 +6,8 @@
  *    and the member vouches for those from there up to `handled`.
  * 2. A cursor includes its copy's time, so it is rejected if the stream has lost that copy and reused the sequence.
  * 3. A page never omits a copy. It ends before one that it cannot carry, which the member then pulls.
+ * 4. A reset has no compare-and-set. If two sessions of one actor read at once, it can undo the acknowledgements that
+ *    the other made during this request, and those copies are delivered again.
  */
 import { isUtf8 } from "node:buffer";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -90,13 +92,12 @@ async function acknowledge(
   handled: CopyCursor,
 ): Promise<void> {
   const { stream, durable, filter } = location;
-  const state = await durableState(store, stream, durable);
+  const [state] = await Promise.all([durableState(store, stream, durable), assertStored(store, location, handled)]);
   if (state === undefined) throw pagingError("this actor has no inbox");
   const settledSeq = state.out > 0 ? state.floorSeq : state.deliveredSeq;
   if (settledSeq >= handled.seq) return;
   const oldest = await leaderNext(store, stream, filter, settledSeq + 1);
   if (oldest !== undefined && oldest.seq < from) throw pagingError("an earlier copy is not acknowledged");
-  await assertStored(store, location, handled);
   await apiRequest(store, jsApi.consumerReset(stream, durable), `advance ${durable}`, { seq: handled.seq + 1 });
 }
 

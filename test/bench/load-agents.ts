@@ -23,10 +23,11 @@ const OPEN_AT_ONCE = 8;
 const TAIL_MS = 3000;
 
 const SIDES: Readonly<Record<SideName, (crew: Crew, at: number) => Promise<Agent>>> = {
-  ours: async ({ url, creds, channels, peers }, at) => {
+  ours: async ({ url, creds, channels, peers, limits }, at) => {
     const channel = channels[at] ?? "";
     const session = await connect({
       servers: [url],
+      limits,
       credentials: { kind: "static", text: creds[at] ?? "" },
     });
     const { class: kind, shortfall } = await session.join(channel, { replay: false });

@@ -1,4 +1,5 @@
 /** IPC messages between the `load` benchmark and its agent processes. */
+import type { Limits } from "../../shared/client/index.ts";
 import type { SideName } from "./jobs.ts";
 import type { Spread } from "./spread.ts";
 
@@ -19,6 +20,7 @@ export type Crew = {
   readonly posts: number;
   /** The time between one agent's sends. */
   readonly everySeconds: number;
+  readonly limits: Partial<Limits>;
   readonly textBytes: number;
   /** The baseline's stream, whose subjects are `<stream>.<channel>`. */
   readonly stream: string;

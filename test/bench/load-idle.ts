@@ -4,10 +4,19 @@ import { LOAD_SIZES, type Measured, measure, medianReceipt } from "./load.ts";
 import { countOf } from "./spread.ts";
 
 const MEMBERS = 25;
+/** As the sizing guide recommends for thousands of agents. */
+const LIMITS = { pullExpiresMs: 20_000 };
 
 export async function loadIdle(report: Report, agents = 5000, seconds = 60): Promise<void> {
   const run = (count: number): Promise<Measured> =>
-    measure("ours", { ...LOAD_SIZES, agents: count, channels: count / MEMBERS, everySeconds: 60, seconds });
+    measure("ours", {
+      ...LOAD_SIZES,
+      agents: count,
+      channels: count / MEMBERS,
+      everySeconds: 60,
+      limits: LIMITS,
+      seconds,
+    });
   const [few, many] = [await run(agents / 10), await run(agents)];
   const compare = (about: Metric, of: (side: Measured) => number): void =>
     report(benchLine("load-idle", about, [of(many)], [of(few)]), about);

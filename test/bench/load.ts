@@ -28,6 +28,7 @@ export type LoadSizes = {
   readonly posts: number;
   /** The time between one agent's sends. Default: 1. */
   readonly everySeconds?: number;
+  readonly limits?: Crew["limits"];
   readonly seconds: number;
   readonly bareSeconds: number;
   /** Unmeasured warm-up for connections, joins and JIT compilation. */
@@ -165,6 +166,7 @@ async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promis
         first: from,
         posts: sizes.posts,
         everySeconds: sizes.everySeconds ?? 1,
+        limits: sizes.limits ?? {},
         textBytes: TEXT_BYTES,
         stream: STREAM,
       };

@@ -60,7 +60,7 @@ async function prepare({ state, brokers }: Deployment, agents: number): Promise<
   const servers = brokers.map(({ url }) => url);
   const cotal = async (...args: string[]): Promise<void> => {
     const { code, err } = await runInProcess([...args, "--state", state, "--server", servers[0] ?? ""]);
-    expect(code, err).toBe(0);
+    expect({ code, err }).toMatchObject({ code: 0 });
   };
   // On a slow machine, a restarted agent could otherwise fall behind by more than the default limit.
   await cotal("limits", "set", "delivery", "--count", "none");
@@ -94,7 +94,8 @@ const logged = ({ log }: LoadPlan, kind: string): string[] =>
 
 async function hasSkippedCopies({ state, brokers }: Deployment): Promise<boolean> {
   const { nc, close } = await connectStoreObserver(state, brokers[0]?.url ?? "");
-  const { bySubject } = await subjectCounts(nc, "DLV_main", spaceSubjects("main").dlvMarkers).finally(close);
+  const { bySubject } = await subjectCounts(nc, "DLV_main", spaceSubjects("main").dlvMarkers);
+  await close();
   return bySubject.some(([subject]) => subject.includes("skipped"));
 }
 

@@ -8,11 +8,14 @@ import { connect } from "@nats-io/transport-node";
 import { createWakeSignal } from "../../services/delivery/fanout/wake-signal.ts";
 import { createRequests } from "../../services/delivery/fanout/requests.ts";
 import { writeGroup } from "../../services/delivery/fanout/writer.ts";
+import { enablePooledWrites } from "../../shared/broker/connection/pooled-writes.ts";
 import { type Writer, createWriter } from "../../shared/broker/storage/write.ts";
 import { toCotalError } from "../../shared/protocol/base/errors.ts";
 
 const [server = "", step = "0", when = "before"] = process.argv.slice(2);
 const nc = await connect({ servers: server });
+// As on every connection of a daemon.
+enablePooledWrites(nc);
 const kill = (): void => {
   process.kill(process.pid, "SIGKILL");
 };

@@ -6,7 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { isKvTombstone, leaderNext, directPage } from "../../../shared/broker/storage/reads.ts";
+import { type Page, isKvTombstone, leaderNext, directPage } from "../../../shared/broker/storage/reads.ts";
 import { kvAll, kvKeyOf } from "../../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream } from "../../../shared/protocol/base/names.ts";
 
@@ -46,6 +46,17 @@ export function follow(
     const key = kvKeyOf(bucket, entry.subject);
     if (key !== undefined) onRow({ key, seq, value: isKvTombstone(entry.headers) ? undefined : parseJson(entry.data) });
   };
+  const readPage = (fromSeq: number): Promise<Page> => directPage(nc, stream, { filter, fromSeq, batch: PAGE });
+  const reportPages = async (): Promise<void> => {
+    for (let page: Page | undefined = await readPage(seq + 1); page !== undefined;) {
+      const { messages, nextSeq }: Page = page;
+      // The broker reads the next page while this one is parsed.
+      [page] = await Promise.all([
+        nextSeq === undefined ? undefined : readPage(nextSeq),
+        Promise.resolve().then(() => messages.forEach(report)),
+      ]);
+    }
+  };
   const refresh = async (): Promise<void> => {
     for (;;) {
       const next = await leaderNext(nc, stream, filter, seq + 1);
@@ -57,11 +68,7 @@ export function follow(
       }
       if (next === undefined) return;
       report(next);
-      for (let done = false; !done;) {
-        const page = await directPage(nc, stream, { filter, fromSeq: seq + 1, batch: PAGE });
-        for (const entry of page.messages) report(entry);
-        ({ done } = page);
-      }
+      await reportPages();
     }
   };
   return { refresh, seq: () => seq };

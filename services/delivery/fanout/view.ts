@@ -10,6 +10,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { contains, containedIn, covers } from "../../../shared/protocol/base/channels.ts";
+import { hotSchema } from "../../../shared/protocol/base/hot-schema.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import {
   ChannelConfig,
@@ -82,7 +83,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
     if (parseLifecycle(key) === undefined) return;
     version += 1;
     const before = lists.get(key);
-    const after = AclRow.safeParse(value).data;
+    const after = hotSchema(AclRow).safeParse(value).data;
     if (after === undefined) lists.delete(key);
     else lists.set(key, { name: after.name, allowSubscribe: after.allowSubscribe, durables: after.durables });
     updateNameIndex(key, before?.name.toLowerCase(), after?.name.toLowerCase());
@@ -99,7 +100,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
     // A page that was in transit can be older than this process's own write.
     if ((memberships.get(key)?.revision ?? 0) >= seq) return;
     version += 1;
-    const row = MemberRow.safeParse(value).data;
+    const row = hotSchema(MemberRow).safeParse(value).data;
     if (row === undefined) memberships.remove(key);
     else memberships.set({ key, revision: seq, lifecycle, row });
   });

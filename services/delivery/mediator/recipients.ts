@@ -35,6 +35,8 @@ type Deps = Mediator & { readonly directory: Directory };
 
 /** Enough to show that a name is ambiguous. */
 const MAX_NAME_MATCHES = 16;
+/** A larger space has more channels and costlier scans, so each channel is checked less often. */
+const busyChannelMs = (peers: number): number => Math.min(20_000, Math.max(2000, 4 * peers));
 /** How long `online` may be cached in a space with many senders. It varies, so that they do not all ask at once. */
 const busyCacheMs = (): number => randomInt(15_000, 30_000);
 
@@ -82,7 +84,9 @@ async function channelAudience(deps: Deps, sender: string, channel: string): Pro
   const isReader = (inbox: InboxOwner): boolean => idOf(inbox) !== sender && covers(inbox.row.allowSubscribe, channel);
   const isMember = (inbox: InboxOwner): boolean => memberKeys.has(inbox.lifecycle.key) && isReader(inbox);
   const onlineMembers = new Set(inboxes.filter((inbox) => isMember(inbox) && isOnline(inbox)).map(idOf));
-  if (onlineMembers.size > 1 && peers.length >= MIN_CACHED_ROWS) directory.busyChannels.set(channel, true);
+  if (onlineMembers.size > 1 && peers.length >= MIN_CACHED_ROWS) {
+    directory.busyChannels.set(channel, true, { ttl: busyChannelMs(peers.length) });
+  }
   if (onlineMembers.size > 0) return { state: "online" };
   if (inboxes.some(isMember)) return { state: "offline" };
   // There are no members, but an online actor may be listening through a pattern such as `team.*`, which has no row.

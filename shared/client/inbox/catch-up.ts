@@ -125,7 +125,7 @@ async function handlePage({ present, onAck }: CatchUpOptions, page: readonly Pag
       if (handled === page.length || outcomes[handled] === "nak") resolve();
     };
     for (const [index, [, , source, sourceSeq, body]] of page.entries()) {
-      const read = readDelivery(source, Buffer.from(body));
+      const read = readDelivery(source, body);
       // A pull fetches the invalid copy again and terminates it.
       if (!read.ok) return settle(index, "nak");
       const handle = { ack: () => settle(index, "ack"), nak: () => settle(index, "nak"), trackDeliveries: ignore };

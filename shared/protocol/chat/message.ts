@@ -100,7 +100,11 @@ const MAX_CACHED_SUBJECTS = 512;
  * Parses and validates a delivery. Never throws. Omit `headerNames` for a message deliberately read from a stream,
  * which carries provenance headers.
  */
-export function readDelivery(subject: string, payload: Uint8Array, headerNames: Iterable<string> = []): ReadResult {
+export function readDelivery(
+  subject: string,
+  payload: Uint8Array | string,
+  headerNames: Iterable<string> = [],
+): ReadResult {
   if (hasProvenance(headerNames)) return reject(RejectReason.StoredCopy, "carries a stored-message header");
   const parsed = validSubjects.get(subject) ?? parseSubject(subject);
   if (parsed === undefined) return reject(RejectReason.MalformedSubject, "does not parse");
