@@ -79,6 +79,7 @@ const WORKERS = Math.min(2 * availableParallelism() + 1, 12);
 const quick = { sequence: { groupOrder: 1 }, maxWorkers: WORKERS, isolate: false };
 const slow = { sequence: { groupOrder: 2 }, maxWorkers: WORKERS - 1, env: LOCAL_ENV };
 const installed = { sequence: { groupOrder: 3 }, maxWorkers: 3 };
+const container = { sequence: { groupOrder: 5 }, maxWorkers: 1 };
 const notQuick = [...CRASH, ...CLUSTER, ...SLOW];
 
 const PROJECTS = {
@@ -104,8 +105,8 @@ const PROJECTS = {
     env: { NODE_EXTRA_CA_CERTS: "" },
     include: ["test/long/**/*.test.ts"],
   },
-  container: { ...installed, include: ["test/container/*.test.ts"] },
-  "container-long": { sequence: { groupOrder: 5 }, maxWorkers: 1, include: ["test/container/long/**/*.test.ts"] },
+  container: { ...container, include: ["test/container/*.test.ts"] },
+  "container-long": { ...container, include: ["test/container/long/**/*.test.ts"] },
 };
 
 export type ProjectName = keyof typeof PROJECTS;
