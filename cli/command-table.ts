@@ -89,6 +89,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
       summary: "Run your agents on this machine, in a shared space",
       load: async () => (await import("./commands/manager.ts")).registerManager,
     },
+    {
+      name: "environment",
+      summary: "Run an agent in its own Docker container",
+      load: async () => (await import("./commands/environment.ts")).registerEnvironment,
+    },
   ],
   "Connect AI agents": [
     {

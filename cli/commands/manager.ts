@@ -128,7 +128,14 @@ async function guest({ options, out }: Invocation<GuestOptions>, file = ""): Pro
   const data = resolve(options.data);
   const bootstrap = consumeBootstrapFile(file, data);
   const { space, server, exchange, environmentId: name } = bootstrap;
-  const hosting = { ...directoriesOf(options), data, exchange, capacity: 1, homes: join(data, "homes") };
+  const hosting = {
+    ...directoriesOf(options),
+    data,
+    exchange,
+    environment: name,
+    capacity: 1,
+    homes: join(data, "homes"),
+  };
   await runManagerProcess(
     { name, register: registerAsEnvironment(bootstrap), settings: { space, server, hosting } },
     out,

@@ -8,6 +8,7 @@ import { patternArgument } from "../messaging/channel-names.ts";
 import { examples } from "../output/help.ts";
 import { oneLine } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";
+import { sendTranscript } from "../agents/resume.ts";
 
 type SpawnOptions = Omit<SpawnArgs, "persona"> & { readonly id?: string };
 type DespawnOptions = Omit<DespawnArgs, "agent">;
@@ -24,20 +25,22 @@ export function registerSpawn(program: Command): void {
     .option("--join <channels>", "more channels to read and post in, separated by commas", parseCommaList)
     .option("--worktree <name>", "work in a separate Git worktree, on the branch cotal/NAME")
     .option("--on <manager>", "name or id of the manager to run on (default: the one with the most free capacity)")
+    .option("--resume <agent>", "continue from that agent's transcript (needs the capability admin)")
     .option("--id <key>", "idempotency key: repeating the command with the same key starts no second agent");
   handle<SpawnOptions>(command, spawn);
 }
 
 async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promise<void> {
   const { options, out } = invocation;
-  const { name, role, model, variant, worktree, on, id } = options;
+  const { name, role, model, variant, worktree, on, id, resume } = options;
   const join = options.join?.map((channel) => patternArgument(out, channel));
   const args = { persona, name, role, model, variant, join, worktree, on };
   const agent = await withAgents(invocation, async (agents) => {
     // This also fails at once if no manager is running, whereas a spawn would be stored and wait for one.
     const { personas } = await agents.personas(persona);
     out.note(...personas.flatMap(({ warnings }) => warnings).map((warning) => `Warning: ${oneLine(warning)}`));
-    return agents.spawn(args, id === undefined ? {} : { goalId: id });
+    const resumed = resume === undefined ? {} : await sendTranscript(invocation, resume, on);
+    return agents.spawn({ ...args, ...resumed }, id === undefined ? {} : { goalId: id });
   });
   out.item(agentItem(agent), `Started ${agent.name} (${oneLine(agent.agent)}).`);
   if (agent.detail !== undefined) out.note(oneLine(agent.detail));

@@ -111,6 +111,8 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   },
   workflow: { ...holder("workflow", "workflowworkflowworkflowwo"), instanceId: "instanceinstanceinstancein", epoch: 1 },
   "run-journal": { ...holder("run_example", "runrunrunrunrunrunrunrunru"), runId: "example" },
+  "transfer-creator": { ...holder("provisioner", "provisionerprovisionerprov"), instanceId: LAPTOP },
+  "transfer-reader": { ...holder("manager", "managermanagermanagermanag"), instanceId: LAPTOP },
   "run-pruner": holder("workflow", "workflowworkflowworkflowwo"),
   serving: { ...holder("serving", "servingservingservingservi"), instanceId: "servingservingservingservi", epoch: 1 },
   "serving-caller": { ...holder("serving", "servingservingservingservi"), endpoint: "com.example.builds" },

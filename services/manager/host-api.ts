@@ -10,6 +10,7 @@ import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
 import { AttachAnswer } from "../../shared/protocol/signed/attach-contract.ts";
 import { HandleHolder } from "../../shared/protocol/signed/handles.ts";
+import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/protocol/remote/transfer-contract.ts";
 
 export const WAIT_MS = 5000;
 
@@ -44,6 +45,17 @@ const OPERATIONS = {
     z.union([shape.TurnResult, shape.AskResult]).nullable(),
   ],
   attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer],
+  /** Stores a piece of a transferred transcript, if one is given. Returns whether the transcript is complete. */
+  stage: [
+    z.object({
+      owner: shape.AgentInfo.shape.owner,
+      hex: TransferRef.shape.hex,
+      piece: z
+        .object({ offset: z.int().min(0).max(MAX_TRANSCRIPT_BYTES), base64: text, isLast: z.boolean() })
+        .optional(),
+    }),
+    z.boolean(),
+  ],
   cancelTurn: [Turn, z.null()],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
   status: [z.null(), shape.ManagerInfo],

@@ -3,7 +3,6 @@ import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { resolve } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
 import { type Checkpoints, createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
 import { callOn } from "../../shared/client/rpc/caller.ts";
 import { type Rail, createRail } from "../../shared/client/rpc/rail.ts";
@@ -25,7 +24,7 @@ import { type SharedState, sharedState } from "./shared-state.ts";
 export type JoinedSpace = {
   readonly settings: ManagerSettings;
   readonly runsAgents: boolean;
-  readonly instance: ServiceInstance & { readonly store: Connection };
+  readonly instance: Awaited<ReturnType<typeof joinWithoutKeys>>;
   readonly rail: Rail;
   readonly services: Pick<
     HostContext,

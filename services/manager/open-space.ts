@@ -36,6 +36,7 @@ import { createFleet } from "./routing/fleet.ts";
 import { orphanRepair } from "./routing/orphans.ts";
 import { retireStrandedAgents } from "./routing/remotes.ts";
 import type { Telemetry } from "./telemetry.ts";
+import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/command.ts";
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
@@ -59,12 +60,15 @@ export async function openSpace(
     ? startHosting(scope, joined, routing, sessions, telemetry)
     : operationsWithoutExecution(services.executor.instanceId);
   void repeat(routing, REPAIR_MS, () => retireStrandedAgents(routing));
+  const buckets = bucketAccess(scope, instance);
+  void repeat(routing, REPAIR_MS, () => removeIdleUploads(buckets));
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Manager,
     handlers: {
       ...managerHandlers(routing),
       ...attachHandlers(routing),
-      ...remoteHandlers(routing, { ...services, sessions }),
+      ...transferHandlers(routing, buckets, callOn(rail)),
+      ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(rail)) }),
     },
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,
@@ -107,6 +111,7 @@ function startHosting(
   scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(rail)));
   void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing));
+  void repeat(context, REPAIR_MS, async () => context.transcripts.removeIdle());
   void repeat(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),

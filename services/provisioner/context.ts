@@ -68,6 +68,8 @@ export type SpaceContext = {
   readonly daemon: (name: BuiltinEndpoint) => Principal;
   /** Opens a connection for one history purge. An open space needs none. */
   readonly purger: (() => Promise<Connection>) | undefined;
+  /** Opens a connection that may create one manager's transfer bucket. Absent in an open space. */
+  readonly transferCreator?: (instanceId: string) => Promise<Connection>;
   readonly replicas: 1 | 3;
   /** Epoch milliseconds. */
   readonly now: () => number;

@@ -28,6 +28,7 @@ import { traitHandlers } from "./serving/traits.ts";
 import { handleCheckHandlers } from "./commands/handle-check.ts";
 import type { Journal } from "./journal/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
+import { transferBucketHandlers } from "./commands/transfer-bucket.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
 
@@ -66,6 +67,7 @@ export async function serveProvisioner(
       ...handleCheckHandlers(context),
       ...traitHandlers(context, instance.stateStore.nc),
       ...poolHandlers(instance.journal),
+      ...transferBucketHandlers(context),
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },

@@ -84,6 +84,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const context: SpaceContext = {
     ...base,
     purger: () => connectForTask("purger", "history-purger", {}),
+    transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     authority: access.authority && { ...access.authority, cleaner },
     serving: {
       ledger: access.serving(front),

@@ -7,6 +7,7 @@ import { agentLogRows, spawnerRows } from "./manager-grants.ts";
 import { Scope } from "../protocol/endpoint/views.ts";
 import { attachRows } from "./delegation-profiles.ts";
 import { remoteAdminRows } from "./remote-manager-grants.ts";
+import { transferCallerRows } from "./transfer-grants.ts";
 
 type Rows = (scope: HolderScope) => Row[];
 
@@ -18,7 +19,7 @@ const ROWS_BY_CAPABILITY: Readonly<Record<string, readonly Rows[]>> = {
   // Decisions and access that are reserved for people.
   [CapabilityName.Approve]: [approvalRows, agentLogRows, attachRows],
   [Scope.Supervise]: [remoteAdminRows],
-  [Scope.Admin]: [attachRows],
+  [Scope.Admin]: [attachRows, transferCallerRows],
 };
 
 export function builtinCapabilityRows(scope: HolderScope, capabilities: readonly string[]): Row[] {

@@ -164,6 +164,9 @@ export const MEMBER_READS: readonly ReadCommand[] = [
 /** The provisioner command that lists work pools. */
 export const POOLS_COMMAND = "pools";
 
+/** The manager serves `Receive`, and the provisioner `Bucket`. */
+export const TransferCommand = { Receive: "transcript-receive", Bucket: "transfer-bucket" } as const;
+
 /** The operator cannot read message history. */
 export const OPERATOR_READS: readonly ReadCommand[] = [
   ReadCommand.Channels,

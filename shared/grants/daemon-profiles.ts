@@ -44,6 +44,7 @@ import {
   ReadCommand,
   RELOAD_COMMANDS,
   POOLS_COMMAND,
+  TransferCommand,
 } from "./commands.ts";
 import type { HolderScope } from "./client-profiles.ts";
 import { executorRows, obligationDrainRows } from "./journal-profiles.ts";
@@ -154,6 +155,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ...Object.values(TraitCommand),
       ServiceCommand.Service,
       POOLS_COMMAND,
+      TransferCommand.Bucket,
       HANDLE_CHECK,
       DESCRIBE,
     ]),

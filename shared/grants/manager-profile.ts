@@ -6,7 +6,7 @@ import { LIVE_QUEUE, Plane, spaceSubjects } from "../protocol/base/subjects.ts";
 import { DESCRIBE, EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { anyInstanceGrant } from "../protocol/endpoint/rail-grants.ts";
 import { recordFilter } from "../protocol/ledger/record-kinds.ts";
-import { ProvisionerCommand, POOLS_COMMAND } from "./commands.ts";
+import { ProvisionerCommand, POOLS_COMMAND, TransferCommand } from "./commands.ts";
 import { type ServeScope, inbox, serveRows } from "./daemon-profiles.ts";
 import { agentIdentityRows } from "./identity-grants.ts";
 import { executorRows } from "./journal-profiles.ts";
@@ -14,6 +14,7 @@ import { SPAWNER_COMMANDS } from "./manager-grants.ts";
 import { Account, type Row, pub, queueSub, sub } from "./row.ts";
 import { sessionOpenerRows } from "./delegation-profiles.ts";
 import { REMOTE_COMMANDS, authorityCheckRows } from "./remote-manager-grants.ts";
+import { transferManagerRows } from "./transfer-grants.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -28,12 +29,14 @@ export function supervisorRows(scope: ServeScope): Row[] {
       ...REMOTE_COMMANDS,
       "logs",
       "attach",
+      TransferCommand.Receive,
       "peer",
       DESCRIBE,
     ]),
     ...executorRows({ ...scope, endpoint: EndpointName.Manager }),
     ...agentIdentityRows(scope),
     ...sessionOpenerRows(scope),
+    ...transferManagerRows(scope),
     ...authorityCheckRows(scope),
     pub(front, anyInstanceGrant(space, holder, EndpointName.Manager, "peer"), "forward to the manager of an agent"),
     pub(front, ep.oneGrant(EndpointName.Provisioner, ProvisionerCommand.Register, holder), "register this instance"),

@@ -72,6 +72,7 @@ import {
   sessionWriterRows,
 } from "./delegation-profiles.ts";
 import { type RemoteManagerScope, controlManagerRows, remoteManagerRows } from "./remote-manager-grants.ts";
+import { type TransferBucketScope, transferCreatorRows, transferReaderRows } from "./transfer-grants.ts";
 
 const HOUR = 3600;
 const DAY = 24 * HOUR;
@@ -350,6 +351,20 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.OneShot,
     rows: runJournalRows,
   }),
+  "transfer-creator": built<TransferBucketScope>({
+    summary: "creates one manager's transfer bucket",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: transferCreatorRows,
+  }),
+  "transfer-reader": built<TransferBucketScope>({
+    summary: "reads and removes the transcripts uploaded for one manager",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: transferReaderRows,
+  }),
   "run-pruner": built<HolderScope>({
     summary: "deletes finished workflow runs",
     accounts: [Store],
@@ -411,7 +426,6 @@ export const PROFILES = {
   issuer: unbuilt("reads the ledger for the exchange"),
   "run-admitter": unbuilt("admits one workflow run"),
   "retirement-requester": unbuilt("requests the retirement of one lifecycle"),
-  "transfer-reader": unbuilt("reads one manager instance's transfers"),
   // These would finish or cancel a retiring lifecycle's queued work (§13.1, §13.8), one credential per operation.
   "commit-applier": unbuilt("commits the accepted result of a drained obligation"),
   "pool-route-reconciler": unbuilt("finishes routing drained work to its pool"),

@@ -69,7 +69,7 @@ const TABLE = {
     modes: ["user"],
     semiSpaceMib: 4,
     containers: ["manager"],
-    issuedProfiles: ["supervisor"],
+    issuedProfiles: ["supervisor", "transfer-reader"],
   },
 } as const satisfies Record<string, DaemonSpec>;
 

@@ -98,6 +98,9 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "session-server":
     case "session-caller":
       return daemon(profile, { ...lab, session: { endpoint: "manager", sessionId: SESSION, epoch: EPOCH } });
+    case "transfer-creator":
+    case "transfer-reader":
+      return daemon(profile, { ...lab, instanceId: MANAGER });
     case "transfer-writer":
       return daemon(profile, { ...lab, transferWriter: { instanceId: MANAGER, hex: HEX } });
     case "observer":

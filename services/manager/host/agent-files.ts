@@ -4,6 +4,7 @@
  * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using it
  * - `agents/ID/agent.json`: an agent's record, next to its runner's files
  * - `ended.json`: the most recently ended agents
+ * - `transcripts/`: transcripts that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
  *
  * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.

@@ -12,6 +12,7 @@ import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
+import { type Staging, openStaging } from "../transfers/staging.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
@@ -20,6 +21,9 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly capacity: number;
   readonly executor: Executor;
   readonly files: AgentFiles;
+  readonly transcripts: Staging;
+  /** The id of the environment that this manager runs in, if any. */
+  readonly environment?: string | undefined;
   /** Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
   readonly state: HostState;
@@ -39,7 +43,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
 };
 
 /** See `../config.ts`. */
-export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity"> & {
+export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment"> & {
   readonly data: string;
   readonly personas: string;
   readonly homes?: string | undefined;
@@ -50,13 +54,14 @@ export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoin
 
 export function hostContext(
   settings: HostSettings,
-  rest: Omit<HostContext, keyof HostSettings | "files" | "users" | "catalog">,
+  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "catalog">,
 ): HostContext {
   const { data, personas, homes } = settings;
   return {
     ...settings,
     ...rest,
     files: agentFiles(data, rest.log),
+    transcripts: openStaging(join(data, "transcripts")),
     users: homes === undefined ? undefined : agentUsers(resolve(homes)),
     catalog: createCatalog([join(data, "personas"), personas], rest.state),
   };

@@ -48,6 +48,7 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
       return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
     },
     turn: (args) => runTurn(running(agents, args.agentId), args),
+    stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
     status: () => summarise(context, agents.all().length, infos(true)),

@@ -3,6 +3,7 @@ import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
 import { type Runner, adoptRunner, startRunner } from "../runner/control/handle.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
+import { installTranscript } from "../runner/resume.ts";
 
 /** Takes over the runner that an earlier manager process started, if it is still alive. */
 export async function adoptProcess(agent: Agent): Promise<void> {
@@ -15,10 +16,14 @@ export async function adoptProcess(agent: Agent): Promise<void> {
 }
 
 export async function startProcess(agent: Agent): Promise<void> {
-  const { persona, cwd, restart, launches } = agent.record;
+  const { persona, cwd, restart, launches, owner, goal } = agent.record;
+  const { transcripts, environment } = agent.context;
+  if (launches === 0 && goal.args.resume !== undefined) {
+    installTranscript(agent.directory, transcripts.read(owner, goal.args.resume));
+  }
   agent.save({ launches: launches + 1 });
   const user = agent.context.users?.acquire(agent.directory);
-  const launch = { persona, cwd, user, access: accessOf(agent), fresh: restart?.fresh };
+  const launch = { persona, cwd, user, environment, access: accessOf(agent), fresh: restart?.fresh };
   const runner = await startRunner(agent.directory, launch);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");

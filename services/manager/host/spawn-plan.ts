@@ -12,10 +12,14 @@ import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
 import { gitFor, planWorktree } from "./worktrees.ts";
 
-/** Throws if the persona, its program or its directory is missing or invalid. */
-export async function planSpawn({ catalog, workspace, users }: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
+/** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
+export async function planSpawn(
+  { catalog, workspace, users, transcripts }: HostContext,
+  goal: SpawnGoal,
+): Promise<AgentRecord> {
   const { args } = goal;
   const { owner } = goal.caller.principal;
+  if (args.resume !== undefined) transcripts.read(owner, args.resume);
   const loaded = await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);
   const cwd = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");

@@ -10,6 +10,7 @@ import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/protocol/sig
 import { HandleHolder } from "../../../shared/protocol/signed/handles.ts";
 import { SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
 import { PersonasRow } from "../shared-state.ts";
+import { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
 
 const nothing = z.null();
 const name = AgentRef.shape.actor;
@@ -27,6 +28,8 @@ export const RELAY_OPERATIONS = {
   advanceLaunch: [z.object({ goal: SpawnGoal, next: LaunchRow }), LaunchRow.nullable()],
   hasResult: [SpawnGoal, z.boolean()],
   personas: [nothing, PersonasRow.nullable()],
+  /** The pools that the caller's agents may work on. */
+  pools: [nothing, z.array(PoolInfo)],
   enrol: [z.object(AgentEnrolArgs.omit({ spawner: true, name: true }).shape), EnrolledAgent],
   resume: [Agent, EnrolledAgent],
   takeOver: [Agent, z.object({ epoch: z.number() })],

@@ -6,6 +6,8 @@
 import { type Checkpoints, checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { AUTHORITIES } from "../../../shared/protocol/ledger/authority-rows.ts";
+import type { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
+import { workedEndpoints } from "../../../shared/protocol/pool/subjects.ts";
 import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
 import { callerOf } from "../../../shared/protocol/signed/handles.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
@@ -17,14 +19,18 @@ import { listRemotes, removeRemote } from "../routing/remotes.ts";
 import { type RelayContext, agentRelay, forbidden } from "./agents.ts";
 import { RELAY_OPERATIONS, type RelayApi, type RelayArgs, type RelayOperation, isRelayOperation } from "./api.ts";
 
-export type RelayServices = { readonly checkpoints: Checkpoints; readonly sessions: SessionGrants };
+export type RelayServices = {
+  readonly checkpoints: Checkpoints;
+  readonly sessions: SessionGrants;
+  readonly pools: () => Promise<PoolInfo[]>;
+};
 
 /** These can create permanent rows, so each manager may use them only at this rate. */
 const LIMITED: readonly RelayOperation[] = ["writeName", "requestApproval"];
 const RATE = { burst: 1000, perMinute: 300 };
 const MAX_RATE_KEYS = 10_000;
 
-export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions }: RelayServices): HandlerTable {
+export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions, pools }: RelayServices): HandlerTable {
   const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
   return handlersOf(REMOTE_CLUSTER, {
     relay: async ({ operation, args, epoch }, { caller }) => {
@@ -40,6 +46,7 @@ export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions 
         ...agentRelay(context),
         ...approvalRelay(context, checkpoints),
         ...sessionRelay(context, sessions),
+        pools: async () => workedPools(context, await pools()),
       };
       return { result: await run(api, operation, args) };
     },
@@ -52,6 +59,16 @@ function run<N extends RelayOperation>(api: RelayApi, operation: N, args: unknow
   const parsed = RELAY_OPERATIONS[operation][0].safeParse(args);
   if (!parsed.success) throw badRequest(`invalid arguments for ${operation}`, "run the same version as the space");
   return api[operation](parsed.data as RelayArgs<N>);
+}
+
+async function workedPools({ state, remote }: RelayContext, pools: readonly PoolInfo[]): Promise<PoolInfo[]> {
+  const agents = (await state.heldNames()).flatMap((row) =>
+    row.manager === remote.instanceId && "lifecycleUid" in row
+      ? [{ principal: { owner: remote.owner, actor: row.name }, uid: row.lifecycleUid }]
+      : [],
+  );
+  const endpoints = (await Promise.all(agents.map(state.capabilitiesOf))).flatMap((held) => workedEndpoints(held));
+  return pools.filter(({ endpoint }) => endpoints.includes(endpoint));
 }
 
 /** Tokens are derived from the manager's id, so it cannot reach another manager's approvals. */

@@ -27,6 +27,7 @@ import { RELAY_OPERATIONS, type Relay, type RelayOperation, type RelayResult } f
 import { relayedServices, relayedSessions } from "../relay/client.ts";
 import { NO_TELEMETRY } from "../telemetry.ts";
 import type { LinkOptions } from "./link.ts";
+import { activateOnDemand } from "../host/activator.ts";
 
 export type HostingOptions = Pick<LinkOptions, "broker"> & {
   readonly space: string;
@@ -111,7 +112,9 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
     agents,
     relayedSessions(relay),
   );
+  void activateOnDemand(context, agents, () => relay("pools", null));
   void repeat(context, REPAIR_MS, async () => {
+    context.transcripts.removeIdle();
     if (problem() === undefined) await tidyUp(context, agents, relay);
   });
   return {

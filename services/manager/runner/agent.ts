@@ -41,6 +41,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
       : openAcp(runner, child, store, async (call) => isOwnTool(call, tools.names()) || permissions.request(call)),
   ]);
   void connected.closed.then(runner.fail);
+  if (launch.environment !== undefined) connected.setPresence({ environment: launch.environment });
   await joinChannels(runner, connected, store);
   stopping.throwIfAborted();
 

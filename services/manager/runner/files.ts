@@ -26,6 +26,7 @@ export const AgentFile = {
   Results: "results",
   Transcript: "transcript.jsonl",
   OlderTranscript: "transcript.1.jsonl",
+  History: "history.txt",
 } as const;
 
 /** A socket's path is limited to 104 bytes on macOS and 108 on Linux. */

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A submission is accepted only after its key was added to the pool's reservations row, by compare-and-set.
- * 2. A key leaves the row only after its item was queued or rejected. The queue's depth is read after that is known,
+ * 2. A key leaves the row only after its item was queued, rejected or lost. The depth is read after that is known,
  *    so every unfinished item is counted at least once.
  * 3. An item can briefly be counted twice, and a rejection is permanent. Only the depth alone can therefore cause one.
  */
@@ -31,12 +31,15 @@ const BACKOFF = { baseMs: 2, capMs: 200, jitter: 0.5 };
 const MAX_TRIES = 16;
 /** Above this size, the row is searched for keys that a stopped provisioner left behind. */
 const MAX_RESERVATIONS = 256;
+/** A submission that stays undecided for this long is taken to be lost, as it can be after a power cut. */
+const LOST_AFTER_MS = 600_000;
 
 export class Admission {
   readonly #pool: Pool;
   readonly #reserve = batchCalls((keys: string[]) => this.#reserveAll(keys));
   /** Keys to remove from the row with the next write. */
   readonly #completed = new Set<string>();
+  readonly #undecidedSince = new Map<string, number>();
   #wasBlocked = false;
 
   constructor(pool: Pool) {
@@ -94,13 +97,17 @@ export class Admission {
     }
     const inRow = new Set(stored);
     for (const key of this.#completed) if (!inRow.has(key)) this.#completed.delete(key);
+    for (const key of this.#undecidedSince.keys()) if (!inRow.has(key)) this.#undecidedSince.delete(key);
     return new Set(open());
   }
 
   async #completeIfDecided(key: string): Promise<void> {
     const { journal, ref } = this.#pool;
     const decision = await readDecision(journal, submissionOfItem(ref.endpoint, key));
-    if (decision !== undefined) await this.complete(key, decision, false);
+    if (decision !== undefined) return this.complete(key, decision, false);
+    const since = this.#undecidedSince.get(key) ?? performance.now();
+    this.#undecidedSince.set(key, since);
+    if (performance.now() - since > LOST_AFTER_MS) this.#completed.add(key);
   }
 }
 

@@ -63,11 +63,13 @@ async function findExpiredLease(
 ): Promise<StoredLease | undefined> {
   const { store, hooks } = pool.journal;
   const [last, result] = await Promise.all([pool.readLease(key), pool.readResult(key)]);
-  if (result !== undefined) return void store.publish(ackSubject, AckBody.Ack);
   if (last === undefined) return undefined;
   const { leaseDeadline, fencingToken } = last.row;
   const leftMs = leaseDeadline - Date.now();
-  if (leftMs > 0) return void store.publish(ackSubject, nakBody(leftMs));
+  if (result !== undefined || leftMs > 0) {
+    store.publish(ackSubject, result === undefined ? nakBody(leftMs) : AckBody.Ack);
+    return undefined;
+  }
   hooks.onLeaseExpired();
   if (fencingToken < settings.maxAttempts) return last;
   return void (await pool.withdraw(key, last.row, outOfAttempts(fencingToken)));

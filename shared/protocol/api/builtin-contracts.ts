@@ -22,6 +22,7 @@ import { AUTHORITY_CLUSTER } from "../remote/authority-contract.ts";
 import { POOLS_CLUSTER } from "../pool/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
 import { REMOTE_CLUSTER } from "../remote/remote-contract.ts";
+import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../remote/transfer-contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [
@@ -32,10 +33,11 @@ const CLUSTERS = {
     SERVICE_CLUSTER,
     HANDLE_CHECK_CLUSTER,
     POOLS_CLUSTER,
+    TRANSFER_BUCKET_CLUSTER,
   ],
   [EndpointName.Auth]: [AUTH_CLUSTER, SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
-  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER],
+  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER, TRANSFER_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
   [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

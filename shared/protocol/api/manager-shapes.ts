@@ -40,6 +40,11 @@ export const SpawnArgs = z.strictObject({
   team: line.optional(),
   /** A manager's instance id, or a remote manager's name. The default is the one with the most free capacity. */
   on: id.optional(),
+  /** The digest of a transcript to continue from, as `transferTranscript` returns it. */
+  resume: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/)
+    .optional(),
 });
 export type SpawnArgs = z.infer<typeof SpawnArgs>;
 

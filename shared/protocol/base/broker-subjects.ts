@@ -11,6 +11,7 @@ const KV = "$KV";
 export const jsApi = {
   all: `${JS}.>`,
   info: `${JS}.INFO`,
+  streamList: `${JS}.STREAM.LIST`,
   streamCreate: (stream: string) => `${JS}.STREAM.CREATE.${stream}`,
   streamUpdate: (stream: string) => `${JS}.STREAM.UPDATE.${stream}`,
   streamInfo: (stream: string) => `${JS}.STREAM.INFO.${stream}`,

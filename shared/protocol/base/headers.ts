@@ -42,6 +42,9 @@ export const Header = {
   SourceSubject: "Cotal-Source-Subject",
   SourceSequence: "Cotal-Source-Sequence",
   CopyKind: "Cotal-Copy-Kind",
+  /** A transcript's chunk: the bytes and the chunks uploaded so far, including this one (§8). */
+  TransferOffset: "Cotal-Offset",
+  TransferChunk: "Cotal-Chunk",
 } as const;
 export type Header = (typeof Header)[keyof typeof Header];
 

@@ -37,6 +37,7 @@ import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/protoc
 import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-contract.ts";
 import { POOLS_CLUSTER } from "../../../shared/protocol/pool/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../../shared/protocol/user-services/contract.ts";
+import { TRANSFER_BUCKET_CLUSTER } from "../../../shared/protocol/remote/transfer-contract.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -149,6 +150,7 @@ describe("requests", () => {
       SERVICE_CLUSTER,
       HANDLE_CHECK_CLUSTER,
       POOLS_CLUSTER,
+      TRANSFER_BUCKET_CLUSTER,
     );
     addBuiltinEndpoint("auth", SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {

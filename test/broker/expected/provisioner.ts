@@ -28,6 +28,7 @@ const COMMANDS = [
   "approvals",
   "anchors",
   "pools",
+  "transfer-bucket",
   "handle-check",
   "traits",
   "trait-add",

@@ -13,6 +13,7 @@ import { runJournal } from "../../support/journal-rig.ts";
 import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 
 const POOLS = [
   ...["shared", "large", "manual", "edited"].map((name) => textPool(name, { leaseMs: 600_000 })),
@@ -32,7 +33,7 @@ beforeAll(async () => {
   pools = await poolEndpoint(space, POOLS);
   [ann, bob] = await Promise.all([pools.openWorker("ann"), pools.openWorker("bob")]);
 }, 60_000);
-afterAll(() => pools.close().finally(space.stop));
+afterAll(() => pools.close().then(space.stop));
 
 const submit = (pool: string, text: string, id?: string) => pools.caller.submit(endpoint, pool, text, { id });
 const expectDepth = (pool: string, depth: number) => expect.poll(() => pools.info(pool), POLL).toMatchObject({ depth });
@@ -129,7 +130,7 @@ test("a running item's lease is renewed, and cancelling the item aborts its sign
   const deadline = async () => (await pools.info("renewed"))?.items[0]?.lease?.deadline ?? 0;
   await expect.poll(deadline, POLL).toBeGreaterThan(await deadline());
   expect(await goal.cancel()).toMatchObject({ state: "cancelled" });
-  await expect.poll(() => signals.map(({ reason }) => reason), POLL).toMatchObject([{ code: "cancelled" }]);
+  await expect.poll(() => signals.map(({ reason }) => toCotalError(reason).code), POLL).toEqual(["cancelled"]);
   await expectDepth("renewed", 0);
 }, 60_000);
 

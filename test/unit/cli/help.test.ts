@@ -12,6 +12,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   broker: "install show",
   channel: "purge set",
   endpoint: "assign",
+  environment: "create list remove",
   goal: "cancel list resume show",
   groups: "set show",
   handle: "attenuate call issue list redeem revoke show",

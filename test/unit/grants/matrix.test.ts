@@ -585,6 +585,7 @@ describe("the daemons' profiles", () => {
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
       "traffic-monitor pub $JS.API.STREAM.MSG.DELETE.TASK_main",
+      "transfer-reader pub $JS.API.STREAM.PURGE.OBJ_cotal_xfer_main_laptoplaptoplaptoplaptopla",
     ]);
     const { holder, inboxNonce } = EXAMPLE_HOLDERS["history-purger"];
     expect(rowsOf("history-purger").map(({ account, op, subject }) => `${account} ${op} ${subject}`)).toEqual([
@@ -754,6 +755,8 @@ describe("PF.02 credential lifetimes", () => {
       "session-writer",
       "store-upgrader",
       "system-administrator",
+      "transfer-creator",
+      "transfer-reader",
       "transfer-writer",
     ]);
     expect(CredentialLifetime).toEqual({ OneShot: 300, Service: 600, Task: 21_600, Static: 2_592_000, Host: 86_400 });
@@ -768,7 +771,7 @@ describe("PF.02 credential lifetimes", () => {
   });
 });
 
-describe("W9.10 unimplemented profiles cannot be minted", () => {
+describe("unimplemented profiles cannot be minted", () => {
   const unbuilt = Object.entries(PROFILES).filter(([, profile]) => profile.state === "unbuilt");
 
   test.each(unbuilt)("%s", async (name, profile) => {
@@ -798,7 +801,6 @@ describe("W9.10 unimplemented profiles cannot be minted", () => {
       "run-admitter",
       "settlement-executor",
       "teardown",
-      "transfer-reader",
     ]);
   });
 });

@@ -21,6 +21,8 @@ export type Launch = {
   readonly fresh?: boolean | undefined;
   /** Runs the agent program as this user. The runner keeps the manager's, so the agent cannot control it. */
   readonly user?: OsUser | undefined;
+  /** Shown in the agent's presence. */
+  readonly environment?: string | undefined;
   readonly timings?: Partial<Timings>;
   /** A directory of built programs to use instead of this installation's. */
   readonly build?: string | undefined;

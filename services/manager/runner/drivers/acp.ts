@@ -22,6 +22,7 @@ import { type TurnUpdates, collectUpdates } from "./acp-updates.ts";
 import type { Child } from "./child.ts";
 import type { Driver } from "./driver.ts";
 import { explainError, tokensOf } from "./vendors.ts";
+import { readHistory } from "../resume.ts";
 
 /** Decides a permission request. Undefined means that the turn ended first. */
 export type Permit = (toolCall: ToolCallUpdate) => Promise<boolean | undefined>;
@@ -57,7 +58,8 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       outage === "auth" ? (preset.signIn ?? "list the variable with its API key in the persona's env") : undefined;
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   });
-  const instructions = preset.passes?.includes("instructions") === true ? "" : `${standingInstructions(launch)}\n\n`;
+  const standing = preset.passes?.includes("instructions") === true ? "" : `${standingInstructions(launch)}\n\n`;
+  const instructions = standing + readHistory(context.dir, launch.fresh);
   const instructed = createHash("sha256")
     .update(sessionId + instructions)
     .digest("hex");

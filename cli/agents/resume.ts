@@ -1,0 +1,49 @@
+/** `cotal spawn --resume`: sends an agent's transcript to the manager that will run its successor. */
+import { agentsOf } from "../../shared/client/agents/agents.ts";
+import { transferTranscript } from "../../shared/client/agents/transfer.ts";
+import type { Session } from "../../shared/client/index.ts";
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
+import type { LogEntry, SpawnArgs } from "../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { LIFECYCLE_UID } from "../../shared/protocol/base/grammar.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/protocol/remote/remote-contract.ts";
+import { withSession } from "../connection/session.ts";
+import { UsageError } from "../exit.ts";
+import { plural } from "../output/text.ts";
+import type { Invocation } from "../program.ts";
+import { agentSessionOptions } from "./connect.ts";
+
+/** The most that `logs` returns. */
+const MAX_ENTRIES = 10_000;
+
+/** `on` defaults to the agent's own manager. Returns the arguments to add to the spawn. */
+export async function sendTranscript(
+  invocation: Invocation<object>,
+  agent: string,
+  on: string | undefined,
+): Promise<Pick<SpawnArgs, "on" | "resume">> {
+  const options = await agentSessionOptions(invocation);
+  const { credentials, target } = options;
+  if (credentials.kind !== "user") throw new UsageError("--resume needs a sign-in", { next: "leave out --creds" });
+  return withSession(options, async (session) => {
+    const agents = agentsOf(session);
+    const to = on === undefined ? (await agents.get(agent)).manager : await instanceIdOf(session, on);
+    const entries: LogEntry[] = [];
+    for await (const entry of agents.logs(agent, { limit: MAX_ENTRIES })) entries.push(entry);
+    const broker = { servers: [target.server], ...(target.server.startsWith("tls:") && { tls: {} }) };
+    const resume = await transferTranscript(session, { ...broker, credentials, to, entries });
+    invocation.out.note(`Transferred ${plural(entries.length, "line")} of the transcript of ${agent}.`);
+    return { on: to, resume };
+  });
+}
+
+async function instanceIdOf({ call }: Session, manager: string): Promise<string> {
+  if (LIFECYCLE_UID.test(manager)) return manager;
+  addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
+  const { managers } = RemoteListAnswer.parse((await call(EndpointName.Manager, "remote-list", {})).data);
+  const [found, ...others] = managers.filter(({ name }) => name === manager);
+  if (found !== undefined && others.length === 0) return found.instanceId;
+  const message = `you have ${found ? "more than one" : "no"} manager named ${manager}`;
+  throw notExecuted(ErrorCode.NotFound, message, "use an id from cotal manager list");
+}

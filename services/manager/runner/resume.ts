@@ -1,0 +1,34 @@
+/**
+ * Lets a new agent continue from another one's transcript. ACP cannot import a conversation, so the agent is shown the
+ * end of the transcript together with its first prompt.
+ */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { AgentFile, readOptional, replaceFile } from "./files.ts";
+import { readTranscript } from "./transcript.ts";
+
+/** About 16,000 tokens. */
+const MAX_HISTORY_LENGTH = 64_000;
+const CONVERSATION_KINDS: readonly string[] = ["prompt", "text", "tool"];
+const INTRODUCTION =
+  "You continue the work of an earlier agent. These JSON lines are the end of its transcript. Do not answer them again.";
+
+/** Call it before the agent's first runner starts. Safe to repeat. */
+export function installTranscript(dir: string, transcript: string): void {
+  replaceFile(join(dir, AgentFile.OlderTranscript), transcript);
+  let length = 0;
+  const lines = readTranscript(dir, { limit: Infinity })
+    .filter(({ kind }) => CONVERSATION_KINDS.includes(kind))
+    .map(({ kind, text }) => JSON.stringify({ kind, text }))
+    .toReversed()
+    .filter((line) => (length += line.length) <= MAX_HISTORY_LENGTH)
+    .toReversed();
+  if (lines.length > 0) replaceFile(join(dir, AgentFile.History), `${INTRODUCTION}\n${lines.join("\n")}\n\n`);
+}
+
+/** Returns the text that precedes the first prompt. A `fresh` start discards it for good. */
+export function readHistory(dir: string, fresh = false): string {
+  const path = join(dir, AgentFile.History);
+  if (fresh) rmSync(path, { force: true });
+  return readOptional(path);
+}

@@ -1,0 +1,87 @@
+/** Reads and removes the uploads in one manager's transfer bucket, which has the layout of a NATS object store (§8). */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { z } from "zod";
+import { apiRequest } from "../../../shared/broker/api.ts";
+import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
+import { subjectCounts } from "../../../shared/broker/streams/subject-counts.ts";
+import { jsApi, objectChunks, objectMeta } from "../../../shared/protocol/base/broker-subjects.ts";
+import { Header } from "../../../shared/protocol/base/headers.ts";
+import { objectStream, transferBucket, transferObject } from "../../../shared/protocol/base/names.ts";
+import { MAX_TRANSCRIPT_BYTES, UploadPosition } from "../../../shared/protocol/remote/transfer-contract.ts";
+import { type Writer, createWriter } from "../../../shared/broker/storage/write.ts";
+
+/** Bounds the reads that an upload of tiny chunks can cause. */
+const MAX_CHUNKS = 4096;
+
+export type Bucket = {
+  readonly isCommitted: (hex: string) => Promise<boolean>;
+  /** Returns `undefined` if the last chunk's headers are malformed. */
+  readonly position: (hex: string) => Promise<UploadPosition | undefined>;
+  /** Returns `undefined` if the upload is too large. */
+  readonly read: (hex: string) => Promise<Buffer | undefined>;
+  /** Removes the commit first, so that a crash in between leaves an ordinary unfinished upload. */
+  readonly remove: (hex: string) => Promise<void>;
+  readonly removeIdleSince: (timeMs: number) => Promise<void>;
+};
+
+export function openBucket(
+  nc: NatsConnection,
+  space: string,
+  instanceId: string,
+  { effect }: Pick<Writer, "effect"> = createWriter({ nc }),
+): Bucket {
+  const bucket = transferBucket(space, instanceId);
+  const stream = objectStream(bucket);
+  const metaOf = (hex: string): string => objectMeta(bucket, transferObject(hex));
+  const purge = (filter: string) =>
+    effect(() => apiRequest(nc, jsApi.streamPurge(stream), `purge from ${stream}`, { filter }));
+  return {
+    isCommitted: async (hex) => (await leaderLast(nc, stream, metaOf(hex))) !== undefined,
+    position: async (hex) => positionAfter(await leaderLast(nc, stream, objectChunks(bucket, hex))),
+    read: async (hex) => {
+      const chunks: Uint8Array[] = [];
+      for (let seq = 0, bytes = 0; bytes <= MAX_TRANSCRIPT_BYTES && chunks.length <= MAX_CHUNKS;) {
+        const chunk = await leaderNext(nc, stream, objectChunks(bucket, hex), seq + 1);
+        if (chunk === undefined) return Buffer.concat(chunks);
+        chunks.push(chunk.data);
+        [seq, bytes] = [chunk.seq, bytes + chunk.data.length];
+      }
+      return undefined;
+    },
+    remove: async (hex) => {
+      for (const subject of [metaOf(hex), objectChunks(bucket, hex)]) await purge(subject);
+    },
+    removeIdleSince: async (timeMs) => {
+      for (const [subject] of (await subjectCounts(nc, stream, ">")).bySubject) {
+        if (((await leaderLast(nc, stream, subject))?.timeMs ?? Infinity) < timeMs) await purge(subject);
+      }
+    },
+  };
+}
+
+function positionAfter(chunk: StoredEntry | undefined): UploadPosition | undefined {
+  if (chunk === undefined) return { offset: 0, chunks: 0, seq: 0 };
+  const [offset, chunks] = [Header.TransferOffset, Header.TransferChunk].map((name) =>
+    Number(chunk.headers?.get(name) || NaN),
+  );
+  return UploadPosition.safeParse({ offset, chunks, seq: chunk.seq }).data;
+}
+
+const StreamPage = z.object({
+  total: z.number(),
+  streams: z
+    .array(z.object({ config: z.object({ name: z.string() }), state: z.object({ messages: z.number() }) }))
+    .nullish(),
+});
+
+/** Yields the instance ids of the managers whose buckets are not empty, including managers that no longer exist. */
+export async function* managersWithUploads(nc: NatsConnection): AsyncGenerator<string> {
+  for (let offset = 0; ;) {
+    const request = { subject: objectChunks("*", "*"), offset };
+    const page = StreamPage.parse(await apiRequest(nc, jsApi.streamList, "list transfer buckets", request));
+    const streams = page.streams ?? [];
+    for (const { config, state } of streams) if (state.messages > 0) yield config.name.split("_").at(-1) ?? "";
+    offset += streams.length;
+    if (streams.length === 0 || offset >= page.total) return;
+  }
+}

@@ -1,0 +1,75 @@
+/** The handler of `transcript-receive`, and the removal of abandoned uploads. Each opens a connection for one bucket. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { Connection } from "../../../shared/broker/connection/connect.ts";
+import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import type { Call } from "../../../shared/client/rpc/caller.ts";
+import { TransferCommand } from "../../../shared/grants/commands.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../../../shared/protocol/remote/transfer-contract.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import type { SpaceScope } from "../../../shared/service/scope.ts";
+import type { JoinedSpace } from "../join-space.ts";
+import { resolveManager } from "../routing/remotes.ts";
+import { type RoutingContext, assertAdmin } from "../routing/access.ts";
+import { type Bucket, managersWithUploads, openBucket } from "./bucket.ts";
+import { type Stage, receiveTranscript } from "./receive.ts";
+import { TRANSFER_IDLE_MS } from "./staging.ts";
+
+export type BucketAccess = {
+  readonly space: string;
+  readonly store: NatsConnection;
+  readonly connectReader: (instanceId: string) => Promise<Connection>;
+};
+
+export function bucketAccess(
+  scope: SpaceScope,
+  { store, credential, incarnation }: JoinedSpace["instance"],
+): BucketAccess {
+  const reader = { profile: "transfer-reader", account: "store", epoch: incarnation.epoch } as const;
+  return {
+    space: scope.space,
+    store: store.nc,
+    connectReader: async (instanceId) =>
+      scope.connectForTask("transfer", await credential({ ...reader, instanceId }, { renew: false })),
+  };
+}
+
+async function withBucket<T>(
+  access: BucketAccess,
+  instanceId: string,
+  run: (bucket: Bucket) => Promise<T>,
+): Promise<T> {
+  const reader = await access.connectReader(instanceId);
+  try {
+    return await run(openBucket(reader.nc, access.space, instanceId));
+  } finally {
+    await reader.close();
+  }
+}
+
+export function transferHandlers(context: RoutingContext, access: BucketAccess, call: Call): HandlerTable {
+  addBuiltinEndpoint(EndpointName.Provisioner, TRANSFER_BUCKET_CLUSTER);
+  return handlersOf(TRANSFER_CLUSTER, {
+    "transcript-receive": async ({ instanceId, hex }, { caller }) => {
+      await assertAdmin(context, caller);
+      const { owner } = caller.principal;
+      // Refuses another owner's remote manager.
+      await resolveManager(context, owner, instanceId);
+      const stage: Stage = (piece) => context.fleet.call(instanceId, "stage", { owner, hex, piece });
+      return withBucket(access, instanceId, (bucket) =>
+        receiveTranscript(bucket, hex, stage).catch(async (thrown: unknown) => {
+          if (apiNumber(thrown) !== ApiCode.StreamNotFound) throw thrown;
+          await call(EndpointName.Provisioner, TransferCommand.Bucket, { instanceId });
+          return receiveTranscript(bucket, hex, stage);
+        }),
+      );
+    },
+  });
+}
+
+export async function removeIdleUploads(access: BucketAccess, now = Date.now()): Promise<void> {
+  for await (const instanceId of managersWithUploads(access.store)) {
+    await withBucket(access, instanceId, (bucket) => bucket.removeIdleSince(now - TRANSFER_IDLE_MS));
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Moves a committed upload from its bucket to the manager that it is for, which may be remote (§8).
+ *
+ * Invariants
+ * 1. It keeps no state, so after a crash any manager can continue.
+ * 2. An upload is removed only once it is staged or known to be damaged.
+ */
+import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import {
+  CHUNK_BYTES,
+  MAX_TRANSCRIPT_BYTES,
+  type ReceiveAnswer,
+} from "../../../shared/protocol/remote/transfer-contract.ts";
+import type { HostArgs } from "../host-api.ts";
+import type { Bucket } from "./bucket.ts";
+
+/** Sends a piece to the receiving manager, or without one only asks. Returns whether it has the whole transcript. */
+export type Stage = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
+
+export async function receiveTranscript(bucket: Bucket, hex: string, stage: Stage): Promise<ReceiveAnswer> {
+  if (!(await stage())) {
+    const position = (await bucket.isCommitted(hex)) ? undefined : await bucket.position(hex);
+    if (position !== undefined) return { state: "uploading", ...position };
+    const bytes = await bucket.read(hex);
+    if (bytes !== undefined && digestHex(digestOf(bytes)) === hex) await sendPieces(bytes, stage);
+  }
+  await bucket.remove(hex);
+  // Chunks may have been missing only because a concurrent request has staged and removed them.
+  if (await stage()) return { state: "staged" };
+  throw notExecuted(
+    ErrorCode.Conflict,
+    `the uploaded transcript was discarded: it does not match its digest, or exceeds ${MAX_TRANSCRIPT_BYTES} bytes`,
+    "transfer it again",
+  );
+}
+
+async function sendPieces(bytes: Buffer, stage: Stage): Promise<void> {
+  for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES) {
+    const end = offset + CHUNK_BYTES;
+    await stage({ offset, base64: bytes.toString("base64", offset, end), isLast: end >= bytes.length });
+  }
+}

@@ -1,0 +1,42 @@
+/** The commands that move an agent's transcript to a manager (§8). A transcript is named by its SHA-256, in hex. */
+import { z } from "zod";
+import { LIFECYCLE_UID } from "../base/grammar.ts";
+import { defineCluster } from "../contract/declare.ts";
+import { count } from "../contract/documents.ts";
+
+/** A manager keeps about half as much per agent. */
+export const MAX_TRANSCRIPT_BYTES = 4 * 1024 * 1024;
+/** Fits a client's payload limit, also as base64. */
+export const CHUNK_BYTES = 128 * 1024;
+
+const instanceId = z.string().regex(LIFECYCLE_UID);
+
+export const TransferRef = z.strictObject({ instanceId, hex: z.string().regex(/^[0-9a-f]{64}$/) });
+export type TransferRef = z.infer<typeof TransferRef>;
+
+/** The bytes and chunks that are stored, and the stream sequence of the last chunk. */
+export const UploadPosition = z.object({ offset: count, chunks: count, seq: count });
+export type UploadPosition = z.infer<typeof UploadPosition>;
+
+/** `staged` means that the manager has the whole transcript, and that a spawn can resume from it. */
+export const ReceiveAnswer = z.discriminatedUnion("state", [
+  UploadPosition.extend({ state: z.literal("uploading") }),
+  z.object({ state: z.literal("staged") }),
+]);
+export type ReceiveAnswer = z.infer<typeof ReceiveAnswer>;
+
+const write = { class: "ephemeral", effect: "write" } as const;
+
+/** Served by the manager. The command takes a transfer as far as it can go, and is safe to repeat. */
+export const TRANSFER_CLUSTER = defineCluster({
+  urn: "ai.cotal.transfer.v1",
+  revision: 1,
+  commands: [{ name: "transcript-receive", ...write, input: TransferRef, output: ReceiveAnswer }],
+});
+
+/** Served by the provisioner. Whoever creates a stream can copy others into it, so the manager may not. */
+export const TRANSFER_BUCKET_CLUSTER = defineCluster({
+  urn: "ai.cotal.transfer-bucket.v1",
+  revision: 1,
+  commands: [{ name: "transfer-bucket", ...write, input: z.strictObject({ instanceId }), output: z.object({}) }],
+});
