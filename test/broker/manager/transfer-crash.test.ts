@@ -93,6 +93,7 @@ test("cotal spawn --resume continues an agent's log and conversation on another 
       .split("\n")
       .filter((line) => line.includes("session/prompt"));
   await expect.poll(() => prompts().map((line) => line.includes("quince")), { timeout: 30_000 }).toEqual([true, false]);
+  await space.agents.despawn("next");
   await expect(space.agents.spawn({ persona: "helper", resume: "0".repeat(64) })).rejects.toThrow(
     "not have the transcript",
   );

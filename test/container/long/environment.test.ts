@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { cli, including } from "../../support/cli.ts";
+import { cli, matching } from "../../support/cli.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/managed-space.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
@@ -39,7 +39,7 @@ async function expectNothingLeft(): Promise<void> {
 }
 
 test("W136R.08 an agent in a container answers messages and takes turns", async () => {
-  expect(await create()).toMatchObject({ code: 0, err: including("shares this machine's network") });
+  expect(await create()).toMatchObject({ code: 0, err: matching(/shares this machine/) });
   expect(await listed()).toMatchObject([{ agent: "boxed", state: "running" }]);
   await space.session.dm("boxed", "hello");
   await space.untilReceived("I am boxed");
