@@ -34,6 +34,8 @@ import { noManagerError, resolveManager } from "./remotes.ts";
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
 const CANCEL_MS = 30_000;
+/** A remote manager that is silent for this long has probably lost its network, so the spawn fails. */
+const REMOTE_SILENCE_MS = 10_000;
 /** Leaves time to report that the agent is still starting before the goal times out without that detail. */
 const READINESS_MARGIN_MS = 250;
 
@@ -75,7 +77,7 @@ export async function spawn(context: RoutingContext, args: SpawnArgs, action: Ac
   let launching: Promise<HostResult<"launch">> | undefined;
   let isStarting = false;
   const attempt = async (): Promise<AgentInfo | undefined> => {
-    launching = launch(context, goal);
+    launching = launch(context, goal, action.acceptedAt);
     const result = await waitAtMost(launching, Math.max(READINESS_MARGIN_MS, deadline - Date.now()));
     isStarting ||= result === "starting";
     return typeof result === "object" ? result : undefined;
@@ -97,9 +99,9 @@ export async function spawn(context: RoutingContext, args: SpawnArgs, action: Ac
   });
 }
 
-async function launch(context: RoutingContext, goal: SpawnGoal): Promise<HostResult<"launch">> {
+async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<HostResult<"launch">> {
   const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
-  const manager = claimedBy ?? (await chooseManager(context, goal));
+  const manager = claimedBy ?? (await chooseManager(context, goal, acceptedAt));
   const remote = manager === context.executor.instanceId ? undefined : await context.state.remote(manager);
   const result = await (remote === undefined
     ? context.fleet.call(manager, "launch", goal)
@@ -132,7 +134,7 @@ async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by
 }
 
 /** Prefers the most free capacity. A run's agents with worktrees stay together, so that they share a repository. */
-async function chooseManager(context: RoutingContext, goal: SpawnGoal): Promise<string> {
+async function chooseManager(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<string> {
   const { owner } = goal.caller.principal;
   const only = goal.args.on && (await resolveManager(context, owner, goal.args.on));
   const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
@@ -143,10 +145,11 @@ async function chooseManager(context: RoutingContext, goal: SpawnGoal): Promise<
   if (best !== undefined) return best.manager;
   const errors = failures.map(({ error }) => error).filter((error) => !isNoExecution(error));
   if (answers.length === 0 && errors.length === 0) refuseExecution();
-  // A manager of the space that is only slow is asked again. A silent remote one has probably lost its network.
+  // A manager that is only slow is asked again.
+  const isEarly = Date.now() < acceptedAt + REMOTE_SILENCE_MS;
   for (const { manager, error } of failures) {
     const isTimeout = isTransient(error) && error.outcome === Outcome.Unknown;
-    if (isTimeout && (await context.state.remote(manager)) === undefined) throw error;
+    if (isTimeout && (isEarly || (await context.state.remote(manager)) === undefined)) throw error;
   }
   if (answers.length > 0) throw noCapacityError();
   const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
