@@ -100,6 +100,17 @@ function startManager() {
   return { command, pid, output: () => output };
 }
 
+/** Kills and restarts the manager as each text appears in a request, in order. Each is then removed from the list. */
+function killAfterEach(writes: string[]): readonly string[] {
+  onBrokerData = (text) => {
+    if (writes[0] === undefined || !text.includes(writes[0])) return;
+    writes.shift();
+    sigkill(manager.pid());
+    void manager.command.then(() => (manager = startManager()));
+  };
+  return writes;
+}
+
 /** Adds an auth edge with an identity provider and a public exchange. Returns a session of the user Ana. */
 async function shareSpace(): Promise<Laptop["session"]> {
   const issuer = cleanup.adopt(await startTokenIssuer(), ({ stop }) => stop());
@@ -175,32 +186,27 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
     test("keeps its agents and refuses new ones while its link is cut", async () => {
       expect((await cotal("spawn", "coder", "--name", "resident", "--on", "laptop")).all).toContain("Started resident");
       await expectOutageSurvived(laptop, "resident");
-      expect((await cotal("manager", "list")).all).toMatch(/laptop .* 1\/8 +ready/);
+      await expect.poll(async () => (await cotal("manager", "list")).all, POLL).toMatch(/laptop .* 1\/8 +ready/);
     }, 180_000);
 
     test("finishes a spawn and a despawn although it is killed after each write", async () => {
       const agents = agentsOf(laptop.session);
       const { pid } = await agents.get("resident");
-      const killedAt = new Set<string>();
-      let restarted: Promise<unknown> = Promise.resolve();
-      onBrokerData = (text) => {
-        const write = /"operation":"(enrol|retire)"|"next":\{.*?("(?:state|phase)":"\w+")/
-          .exec(text)
-          ?.slice(1)
-          .join("");
-        if (write === undefined || write.includes("settled") || killedAt.has(write)) return;
-        killedAt.add(write);
-        sigkill(manager.pid());
-        restarted = manager.command.then(() => (manager = startManager()));
-      };
+      const launch = ['"phase":"launching"', '"phase":"launched"'];
+      const spawnKills = killAfterEach([
+        '"state":"claimed"',
+        '"enrol"',
+        '"state":"launching"',
+        ...launch,
+        '"state":"live"',
+      ]);
       // Both requests may give up waiting, but the manager continues them.
       await agents.spawn({ persona: "coder", name: "unlucky", on: "laptop" }).catch(String);
+      await expect.poll(() => spawnKills, POLL).toEqual([]);
       await untilAgent(agents, "unlucky", { state: "idle", restarts: 0 });
-      await expect.poll(() => killedAt.size, POLL).toBe(6);
+      const despawnKills = killAfterEach(['"state":"draining"', '"retire"', '"state":"released"']);
       await expect.poll(() => agents.despawn("unlucky").catch(String), POLL).toMatchObject({ state: "stopped" });
-      onBrokerData = undefined;
-      await restarted;
-      expect(killedAt.size).toBe(9);
+      expect(despawnKills).toEqual([]);
       expect((await agents.list()).agents).toMatchObject([{ name: "resident", pid }]);
     }, 300_000);
 
