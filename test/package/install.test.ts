@@ -92,6 +92,9 @@ describe.each([
       });
       await once(service.stdout, "data");
       expect(await shell("service allow")).toContain("2 notes about nats");
+      expect(await cotal("service", "disallow", "com.example.notes", "cli")).toContain("Removed cli");
+      await cotal("service", "revoke", "com.example.notes");
+      expect(await cotal("service", "list", "--operator")).toContain("revoked");
     },
     120_000,
   );
