@@ -124,7 +124,7 @@ async function decide(
     readRow(ledger, "auth", ledgerKey.cred(uid, credentialId), CredentialRow),
     readRow(ledger, "records", ledgerKey.head(who), HeadRow),
     readRow(ledger, "auth", ledgerKey.gate(uid), GateRow),
-    readRow(ledger, "records", recordKey("servicepolicy", { uid }), CallerPolicyRow),
+    ledger.read("records", recordKey("servicepolicy", { uid })),
     assertOrdinaryUid(uid),
   ]);
   const rejection =
@@ -141,9 +141,15 @@ async function decide(
   const viewRejection = await viewRefusal(deps, act, row.value);
   if (viewRejection !== undefined) return viewRejection;
   const opened = await allowedCommands(deps, act, row.value);
-  const serviceCommands = policy?.value.grants.map((grant) => ({ ...grant, scatter: false }));
+  const serviceCommands = commandsOfPolicy(policy);
   const snapshot = { act, actorRevision: row.revision, rows };
   return { ok: true, actor: row.value, opened, serviceCommands, rootExpires: root.value.exp, stamp: snapshot };
+}
+
+/** A damaged caller policy allows nothing, and does not prevent the login. */
+function commandsOfPolicy(policy: RawRow): AllowedCommands["commands"] | undefined {
+  if (policy.kind !== "value") return undefined;
+  return CallerPolicyRow.safeParse(policy.value).data?.grants.map((grant) => ({ ...grant, scatter: false }));
 }
 
 const NO_COMMANDS: AllowedCommands = { commands: [], serves: false };

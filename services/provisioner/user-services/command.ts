@@ -23,7 +23,7 @@ import type { SpaceContext } from "../context.ts";
 import { allowCaller, allowedCommands, listCallers, removeAllCallers } from "./callers.ts";
 import { assertMayHost, registerApproved, revokeService } from "./instance.ts";
 import { propose } from "./propose.ts";
-import { type ServiceContext, noService, proposalsOf, scanRows, statusOf, withStatuses } from "./store.ts";
+import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
 
 export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
   const { serving } = context;
@@ -101,7 +101,9 @@ async function managedBy(
     visible.push(...(await proposalsOf(context, caller.principal.owner)));
   }
   const found = visible.filter((proposal) => proposal.endpoint === endpoint);
-  if (found.length === 0) throw noService(endpoint);
+  if (found[0] === undefined) throw noService(endpoint);
+  // A restore keeps proposals but not names, so the name may have another owner now.
+  if (!isOperator(context, caller)) await runStep(context, found[0], { op: "check-name" });
   return found;
 }
 

@@ -10,6 +10,7 @@ import { resumeCheckpoint } from "../../../services/provisioner/checkpoints/resu
 import { createWaitingList } from "../../../services/provisioner/checkpoints/waiting.ts";
 import { serviceCommand } from "../../../services/provisioner/user-services/command.ts";
 import type { ServiceContext } from "../../../services/provisioner/user-services/store.ts";
+import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
 import { bindAuthority } from "../../../shared/ledger/authority/records.ts";
 import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
@@ -184,6 +185,18 @@ test("W131S.16 W131S.24 a proposal that is late, unanswered or withdrawn cannot 
   expect((await failure(steps.register(openDaemons()))).message).toContain("is withdrawn");
   await steps.propose(openDaemons());
   expect(await state()).toBe("proposed");
+});
+
+test("a former owner of a name, as a restore can leave one, cannot manage it", async () => {
+  const [{ steps, endpoint }, successor, daemons] = [await newService(), await newService(), openDaemons()];
+  await steps.propose(daemons);
+  await steps.approve(daemons);
+  const location = { bucket: daemons.names.bucket.auth, key: endpointKey.name(endpoint) };
+  const { owner } = successor.me.principal;
+  await changeJson(store, daemons.writer, location, (row) => ({ ...(row as object), owner }));
+  for (const step of [steps.register, steps.allow, steps.revoke]) {
+    expect((await failure(step(daemons))).message).toContain("is not assigned to");
+  }
 });
 
 test("W131S.15 proposals are limited to one per instance, 32 per owner and 256 per space", async () => {
