@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. It reaches only its owner's names, and changes only those that are free or its own.
- * 2. It can claim a name only for a spawn that a manager of the space has assigned to it. That spawn's caller becomes
- *    the agent's parent, and each spawn enrols one agent.
+ * 2. It can claim names only during a spawn that a manager of the space has assigned to it. That spawn's caller
+ *    becomes the agent's parent, and each spawn enrols one agent.
  * 3. An identity is revoked before its name is given up, so removing the manager finds all of its agents.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -114,7 +114,22 @@ async function writeName(context: RelayContext, { name, expected, next }: RelayA
 async function mayFollow(context: RelayContext, held: HeldName | null, next: NameRow): Promise<boolean> {
   if (next.state === "released") return held !== null;
   if (!AgentRef.shape.secretDigest.safeParse(next.secretDigest).success) return false;
-  return held === null ? !(await isFinished(context, next.claimant)) : isDeepStrictEqual(held.claimant, next.claimant);
+  const hasSpawn =
+    held === null ? !(await isFinished(context, next.claimant)) : isDeepStrictEqual(held.claimant, next.claimant);
+  if (!hasSpawn) return false;
+  if (
+    next.state !== "claimed" &&
+    (held === null || held.state === "claimed" || held.lifecycleUid !== next.lifecycleUid)
+  ) {
+    // Other managers use this UID to recognise the agent and its children.
+    const { uid } = await context.identities.resume({
+      owner: next.owner,
+      actor: next.name,
+      secretDigest: next.secretDigest,
+    });
+    if (uid !== next.lifecycleUid) return false;
+  }
+  return true;
 }
 
 async function enrol(context: RelayContext, args: RelayArgs<"enrol">): Promise<EnrolledAgent> {

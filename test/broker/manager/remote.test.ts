@@ -215,15 +215,12 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   ]) {
     await expect(claim("resident", change)).rejects.toMatchObject(DENIED);
   }
+  await expect(claim("cli", { state: "launching", lifecycleUid: session.me.uid })).rejects.toMatchObject(NOT_FOUND);
   expect(await relay("readName", "resident")).toBeNull();
   const enrol = (actor: string, change: object = {}) =>
     relay("enrol", { actor, secretDigest, ...NO_PERMISSIONS, ...change });
   await expect(enrol("one")).rejects.toMatchObject(NOT_FOUND);
-  expect([await claim("one"), await claim("two"), await claim("one", { agentId: "x" })]).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect([await claim("one"), await claim("two"), await claim("one", { agentId: "x" })]).toEqual([true, true, false]);
   await expect(enrol("one", { capabilities: ["serve"] })).rejects.toMatchObject(DENIED);
   const first = await enrol("one");
   expect(await enrol("one")).toEqual({ ...first, parent: { owner, actor: "cli", uid: session.me.uid } });
