@@ -13,13 +13,17 @@ export const API_TIMEOUT_MS = 5000;
 
 export type Json = { readonly [key: string]: unknown };
 
-/** Sends a request, with an empty payload if there is no `body`. `action` prefixes error messages. */
+/**
+ * Sends a request, with an empty payload if there is no `body`. `action` prefixes error messages. A response whose
+ * error number is `expected` is returned, which is much cheaper than throwing it.
+ */
 export async function apiRequest(
   nc: NatsConnection,
   subject: string,
   action: string,
   body?: object,
   timeoutMs: number = API_TIMEOUT_MS,
+  expected?: readonly number[],
 ): Promise<Json> {
   let data: Uint8Array;
   try {
@@ -27,11 +31,11 @@ export async function apiRequest(
   } catch (thrown) {
     throw fromNats(thrown, action);
   }
-  return parseApiResponse(data, action);
+  return parseApiResponse(data, action, expected);
 }
 
-/** Parses an API response. Throws if it is malformed or reports an error. */
-export function parseApiResponse(data: Uint8Array, action: string): Json {
+/** Parses an API response. Throws if it is malformed or reports an error that is not `expected`. */
+export function parseApiResponse(data: Uint8Array, action: string, expected?: readonly number[]): Json {
   const response = parseObject(data);
   if (response === undefined) {
     throw new CotalError(ErrorCode.Internal, `${action}: the broker's response is not a JSON object`, {
@@ -39,7 +43,7 @@ export function parseApiResponse(data: Uint8Array, action: string): Json {
     });
   }
   const fault = faultOf(response["error"]);
-  if (fault !== undefined) throw fromApi(fault, action);
+  if (fault !== undefined && expected?.includes(fault.err_code ?? 0) !== true) throw fromApi(fault, action);
   return response;
 }
 

@@ -5,9 +5,11 @@
 import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { jsApi } from "../../protocol/base/broker-subjects.ts";
 import { badRequest } from "../../protocol/base/errors.ts";
-import { type Json, apiRequest, numberIn, objectIn } from "../api.ts";
-import { ApiCode, apiNumber } from "../errors.ts";
+import { API_TIMEOUT_MS, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
+import { ApiCode } from "../errors.ts";
 import { parseHeaders } from "./stored-headers.ts";
+
+const ABSENT = [ApiCode.NoMessageFound, ApiCode.SequenceNotFound];
 
 export type StoredEntry = {
   readonly subject: string;
@@ -42,14 +44,8 @@ export function leaderNext(
 
 /** Reads with a raw `STREAM.MSG.GET` request body. */
 export async function leaderRead(nc: NatsConnection, stream: string, body: object): Promise<StoredEntry | undefined> {
-  let response: Json;
-  try {
-    response = await apiRequest(nc, jsApi.messageGet(stream), `read from ${stream}`, body);
-  } catch (error) {
-    const number = apiNumber(error);
-    if (number === ApiCode.NoMessageFound || number === ApiCode.SequenceNotFound) return undefined;
-    throw error;
-  }
+  const response = await apiRequest(nc, jsApi.messageGet(stream), `read from ${stream}`, body, API_TIMEOUT_MS, ABSENT);
+  if (asObject(response["error"]) !== undefined) return undefined;
   const message = objectIn(response, "message");
   const { hdrs, data } = message;
   return {
