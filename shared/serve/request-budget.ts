@@ -6,7 +6,7 @@
  * Invariants
  * 1. A caller that has run out is slowed only while others use the daemon, or while its own requests fail.
  * 2. Its requests then wait, unparsed and in order. They are refused only if too many wait, or for too long.
- * 3. A caller that keeps sending despite refusals is reported as flooding, and gets no further refusals.
+ * 3. A caller that keeps sending despite refusals is reported as flooding. Its excess requests then get no reply.
  */
 import { LRUCache } from "lru-cache";
 import { type CpuMeter, createCpuMeter } from "./cpu-meter.ts";
@@ -28,7 +28,7 @@ export type BudgetedRequest = {
 
 export type RequestBudgetOptions = {
   readonly perSecond: number;
-  /** Called at most once a second per caller. */
+  /** Called at most once in `REPORT_MS` per caller. */
   readonly onFlood: (caller: string) => void;
   readonly meter?: CpuMeter;
   /** Monotonic milliseconds. */
@@ -54,7 +54,12 @@ const WINDOW_MS = WINDOW_SECONDS * 1000;
 /** As many as the SDK allows to be pending on one connection. */
 const MAX_WAITING = 1024;
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
+/** After this many failures in a row, a caller loses its burst allowance. */
+const MAX_FAILURES = 256;
 const REFUSALS = { burst: 2000, perMinute: 30_000 };
+/** A caller that flooded this recently is reported at its first refusal. */
+const FLOOD_MEMORY_MS = 60_000;
+const REPORT_MS = 100;
 const MAX_CALLERS = 10_000;
 
 type Caller = {
@@ -64,7 +69,8 @@ type Caller = {
   /** The cost of its last reply to each command, which is charged in advance for the next. */
   readonly replyTokens: Map<string, number>;
   runningReads: number;
-  isFailing: boolean;
+  /** Consecutive failed requests. */
+  failures: number;
   reportedAt: number;
   readonly waiting: { readonly request: BudgetedRequest; readonly since: number }[];
   waitingBytes: number;
@@ -93,7 +99,7 @@ export function createRequestBudget({
     caller.tokens = Math.min(capacity, caller.tokens + ((time - caller.refilledAt) * perSecond) / 1000);
     caller.refilledAt = time;
     if (activity.hasOthers(caller.name)) return caller.tokens >= 1 && caller.runningReads < MAX_RUNNING_READS;
-    return caller.tokens >= 1 || !caller.isFailing;
+    return caller.tokens >= 1 || caller.failures === 0;
   };
   /** Debt is limited to one second, so that using an idle daemon is not paid for later. */
   const charge = (caller: Caller, tokens: number): void => {
@@ -109,17 +115,21 @@ export function createRequestBudget({
       const cpuTokens = (stopMeter?.() ?? 0) / CPU_MICROSECONDS_PER_TOKEN;
       const cost = Math.floor(Math.max(replyBytes / BYTES_PER_TOKEN, cpuTokens));
       caller.replyTokens.set(request.command, cost);
-      caller.isFailing = !ok;
+      caller.failures = ok ? 0 : caller.failures + 1;
+      if (caller.failures === MAX_FAILURES) caller.tokens = Math.min(0, caller.tokens);
       charge(caller, cost - advance);
       if (caller.waiting.length > 0) resume(caller);
     });
   };
   const refuse = (caller: Caller, reply: () => void): void => {
-    if (refusals.wait(caller.name) === 0) {
+    const sinceReport = now() - caller.reportedAt;
+    if (sinceReport >= FLOOD_MEMORY_MS && refusals.wait(caller.name) === 0) {
       refusals.take(caller.name);
       reply();
-    } else if (now() - caller.reportedAt >= 1000) {
+    } else if (sinceReport >= REPORT_MS) {
       caller.reportedAt = now();
+      caller.waiting.length = 0;
+      caller.waitingBytes = 0;
       onFlood(caller.name);
     }
   };
@@ -136,7 +146,7 @@ export function createRequestBudget({
       }
       caller.waiting.shift();
       caller.waitingBytes -= next.request.bytes;
-      if (isStale) refuse(caller, next.request.refuse);
+      if (isStale) next.request.refuse();
       else start(caller, next.request);
     }
   };
@@ -144,6 +154,7 @@ export function createRequestBudget({
   return {
     submit: (name, request) => {
       const caller = callerOf(name);
+      if (now() - caller.reportedAt < REPORT_MS) return;
       if (caller.waiting.length === 0 && mayStart(caller)) {
         // Two heavy callers do not slow each other, because that would leave the daemon idle.
         if (caller.tokens > capacity / 2 && request.kind !== "background") activity.record(name);
@@ -170,7 +181,7 @@ function newCaller(name: string): Caller {
     refilledAt: never,
     replyTokens: new Map(),
     runningReads: 0,
-    isFailing: false,
+    failures: 0,
     reportedAt: never,
     waiting: [],
     waitingBytes: 0,

@@ -36,6 +36,7 @@ const DELIVERY_KINDS = new Map<string, RequestKind>([
 
 /** The budget shared by all messages whose sender is unknown. */
 const UNKNOWN_SENDER = "";
+const VERSION_FIRST = [...Buffer.from('{"v"')];
 /** Matches the start of a JSON object, except those that the broker generates. */
 const CLIENT_JSON = /^\s*\{(?!"(?:stream|error|server|type)")/;
 
@@ -44,6 +45,8 @@ const CLIENT_JSON = /^\s*\{(?!"(?:stream|error|server|type)")/;
  * status or trace there. A message that could be one of those must not count against the caller in its subject.
  */
 export function provenSender(caller: Principal, payload: Uint8Array): string {
+  // Nearly every request starts with its version, and this runs for each message of a flood.
+  if (VERSION_FIRST.every((byte, at) => payload[at] === byte)) return dotForm(caller);
   return CLIENT_JSON.test(String.fromCharCode(...payload.subarray(0, 12))) ? dotForm(caller) : UNKNOWN_SENDER;
 }
 

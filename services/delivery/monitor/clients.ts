@@ -25,10 +25,12 @@ export type Excess = {
 };
 
 const PAGE = 256;
+const SERVER_LIST_MS = 5000;
 const keyOf = ({ server, cid }: ConnectionRef): string => `${server} ${cid}`;
 
 export function createClientLister(gather: Gather, account: string): () => Promise<Client[]> {
   let known = new Map<string, Client>();
+  let cluster: { readonly servers: readonly Server[]; readonly staleAt: number } = { servers: [], staleAt: 0 };
   const fetchPage = async (server: Server, offset: number, limit: number, auth: boolean) => {
     const request = connzDetailRequest({ offset, limit }, server.name, { auth });
     return (await fetchConnectionsPage(gather, account, server.id, request))?.data.connections ?? [];
@@ -43,7 +45,10 @@ export function createClientLister(gather: Gather, account: string): () => Promi
   };
   return async () => {
     const found = new Map<string, Client>();
-    for (const server of (await listBrokerServers(gather)).servers) {
+    if (performance.now() > cluster.staleAt) {
+      cluster = { servers: (await listBrokerServers(gather)).servers, staleAt: performance.now() + SERVER_LIST_MS };
+    }
+    for (const server of cluster.servers) {
       for (let offset = 0, isFull = true; isFull; offset += PAGE) {
         const page = await fetchNamed(server, offset);
         isFull = page.length === PAGE;

@@ -20,13 +20,16 @@ type ExclusionDeps = {
 export function createExclusion({ list, close, signal, onFailure }: ExclusionDeps): (principal: string) => void {
   const excludedUntil = new Map<string, number>();
   let isRunning = false;
+  let wake = new AbortController();
+  signal.addEventListener("abort", () => wake.abort());
   const run = async (): Promise<void> => {
     isRunning = true;
     try {
       while (excludedUntil.size > 0 && !signal.aborted) {
+        wake = new AbortController();
         const clients = await list();
         await close(clients.filter(({ principal }) => excludedUntil.has(principal)));
-        await pause(POLL_MS + clients.length, signal);
+        await pause(POLL_MS + clients.length, wake.signal);
         for (const [principal, until] of excludedUntil) if (until < performance.now()) excludedUntil.delete(principal);
       }
     } finally {
@@ -35,6 +38,7 @@ export function createExclusion({ list, close, signal, onFailure }: ExclusionDep
   };
   return (principal) => {
     excludedUntil.set(principal, performance.now() + EXCLUDE_MS);
+    wake.abort();
     if (!isRunning) run().catch(onFailure);
   };
 }
