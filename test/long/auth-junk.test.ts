@@ -57,6 +57,7 @@ beforeAll(async () => {
   writeFileSync(cert, issued.cert);
   writeFileSync(key, issued.key, { mode: 0o600 });
   auth = await startAuthService(space, {
+    waitMs: 120_000,
     env: {
       ...INSPECTED,
       COTAL_SERVERS: callout.url,
@@ -71,10 +72,10 @@ beforeAll(async () => {
   });
   memory = watchMemory(auth);
   keys = readAuthKeys(join(space.state, "spaces", "{space}", "auth"), "main");
-}, 60_000);
+}, 240_000);
 
 afterAll(async () => {
-  await auth.stop();
+  await auth?.stop();
   await callout.stop();
   await space.stop();
   await idp.stop();

@@ -38,17 +38,17 @@ export function startMonitor(
   limits: PrincipalLimits,
 ): Disconnect {
   const signal = stopSignal(scope);
+  const onFailure = (err: unknown): void => scope.log.warn("The traffic monitor failed", { err });
   const gather = createGather(system);
   const listAll = createClientLister(gather, identity.front.accountKey);
   let listing: Promise<Client[]> | undefined;
   const list = async (): Promise<Client[]> => {
-    const clients = await (listing ??= listAll().finally(() => (listing = undefined)));
-    return clients.filter(({ principal }) => !principal.startsWith(`${identity.me.principal.owner}.`));
+    const clients = await (listing ??= listAll().finally(() => (listing = undefined))).catch(onFailure);
+    return (clients ?? []).filter(({ principal }) => !principal.startsWith(`${identity.me.principal.owner}.`));
   };
   const close = async (clients: readonly Client[]): Promise<void> => {
     if (scope.floodResponse === "disconnect") await mapConcurrent(clients, KICK_CONCURRENCY, createKick(gather));
   };
-  const onFailure = (err: unknown): void => scope.log.warn("The traffic monitor failed", { err });
   const disconnect = createExclusion({ list, close, signal, onFailure });
 
   const recent = new LRUCache<string, true>({ max: 1024, ttl: 1000 });
