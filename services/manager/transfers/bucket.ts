@@ -1,4 +1,4 @@
-/** Reads and removes the uploads in one manager's transfer bucket, which has the layout of a NATS object store (§8). */
+/** Reads and removes the uploads in one manager's transfer bucket, which is a NATS object store (§8). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
 import { apiRequest } from "../../../shared/broker/api.ts";

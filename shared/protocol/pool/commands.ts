@@ -28,7 +28,7 @@ export const Lease = LeaseRef.extend({
 });
 export type Lease = z.infer<typeof Lease>;
 
-/** `lease`, to take new items. A retry with the same `key` gets the same leases while the provisioner remembers them. */
+/** `lease`, to take new items. A retry with the same `key` gets the same leases while they are remembered. */
 export const TakeArgs = z.strictObject({
   pool,
   max: count.min(1).max(MAX_BATCH).default(1),

@@ -1,4 +1,4 @@
-/** Subjects, consumer names and capabilities of work pools (§13.5). A pool is named after the command that fills it. */
+/** Subjects, consumer names and capabilities of work pools (§13.5). A pool is named after its command. */
 import { kvKey } from "../base/broker-subjects.ts";
 import { COMMAND_TOKEN } from "../base/grammar.ts";
 import { spaceNames } from "../base/names.ts";
