@@ -30,6 +30,7 @@ export function managerHandlers(context: RoutingContext): HandlerTable {
     },
     control: async ({ agent, action }, { caller, from }) => {
       const { agentId, info } = await locateForChange(context, caller, agent);
+      // Only an environment's manager has an `agent` in its authority record.
       if (action.startsWith("restart") && (await context.state.remote(info.manager))?.agent !== undefined) {
         throw notExecuted(
           ErrorCode.FailedPrecondition,
@@ -56,6 +57,7 @@ export function managerHandlers(context: RoutingContext): HandlerTable {
       return { models: [...new Map(models.map((entry) => [JSON.stringify(entry), entry])).values()] };
     },
     "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace ?? refuseExecution(), cwd) }),
+    // Another manager forwards an operation for this one to run.
     peer: (request) => runHostOperation((name, args) => fleet.call(context.executor.instanceId, name, args), request),
   });
 }
@@ -109,6 +111,7 @@ async function forceDespawn(
   if (row.claimant === null || uid !== (ref.uid ?? uid)) throw noAgentError(row.name);
   const { name, owner, manager, claimant } = row;
   const { persona, run } = claimant.args;
+  // Placeholders for what only the missing manager knows.
   const unknown = { personaVersion: "", agent: "", restarts: 0, turns: 0, spawnedAt: 0 };
   const spawnedBy = dotForm(claimant.caller.principal);
   const info: shape.AgentInfo = {

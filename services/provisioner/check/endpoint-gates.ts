@@ -2,7 +2,7 @@
  * Reports endpoint instances whose registration appears stuck (§13.1). Registering freezes the instance's gate, which
  * blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
  *
- * A takeover waits for the old process's credential to expire, so it is allowed that lifetime (`lifeSeconds`) on top.
+ * A takeover waits for the old process's credential to expire, so its gate may stay frozen `lifeSeconds` longer.
  */
 import type { HeldEndpointGate } from "../../../shared/ledger/serving/frozen-gates.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";

@@ -67,7 +67,7 @@ export function createJournal(options: JournalOptions): Journal {
   };
 }
 
-/** Returns the revision of the grant that gives the caller this capability, or `undefined` if it lacks it now. */
+/** Returns the revision of the caller's grant, 0 if no grant is needed, or `undefined` if it lacks the capability. */
 export async function authorize(
   journal: Journal,
   ref: SubmissionRef,
@@ -96,6 +96,7 @@ export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: Subm
   if (isOpen || !isCoreEndpoint(ref.endpoint)) return false;
   const head = HeadRow.safeParse((await readRecord(recordKey("lifecycle", ref)))?.value).data;
   if (head?.lifecycleUid === ref.uid) return head.state !== "active";
+  // The name may have been reused. A retirement leaves a `frontier` record under the old lifecycle's UID.
   return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 

@@ -78,6 +78,7 @@ export const spawn: Effect<"spawn"> = {
   },
 };
 
+/** A spawn ends as `uncertain` if its agent is slow to start. Polls that agent until it is ready or time runs out. */
 async function followSlowStart(
   run: EffectContext,
   goal: EndedGoal,
@@ -136,6 +137,7 @@ const stopGoal = (run: EffectContext, { requestId }: RecordedStep): Promise<void
 
 const prompting: Effect<"turn" | "ask"> = {
   prepare: async (run, { input: { agent } }) => {
+    // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.
     const [after] = await Promise.all([chatPosition(run), (await run.journal()).flush()]);
     return { agent, after, notices: noticesFor(run, agent) };
   },
@@ -166,7 +168,7 @@ function replyOf(kind: "turn" | "ask", goal: GoalProgress): Progress {
   const { state, data, at } = goal;
   if (state === "succeeded")
     return succeeded(kind === "ask" ? AskResult.parse(data).value : { ...TurnResult.parse(data), at }, at);
-  // The engine counts this as a failed attempt.
+  // The engine counts a `null` answer as one failed attempt of the `ask`.
   return reasonOf(goal) === "no-answer" ? succeeded(null, at) : failureOf(goal);
 }
 

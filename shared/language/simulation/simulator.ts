@@ -111,6 +111,7 @@ export class Simulator implements Host {
       this.uses.set(label, used + 1);
       return answers[Math.min(used, answers.length - 1)];
     }
+    // An empty answer succeeds at once. Effects that have no placeholder, such as `spawn`, need no scripted answer.
     return this.#usePlaceholders || placeholder(request) === undefined ? {} : undefined;
   }
 
