@@ -65,6 +65,7 @@ const MODULES: readonly Module[] = [
       "shared/protocol/base/errors.ts",
       "shared/broker/connection/connect.ts",
       "shared/broker/leases/lease.ts",
+      "shared/trust/lifetimes.ts",
     ],
   },
   { path: "shared/service", layer: 5 },

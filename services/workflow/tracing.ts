@@ -2,6 +2,7 @@
  * The spans of runs and their steps. Ids and times come from the run's row and journal, so a trace continues when the
  * run is unloaded or moves to another host, and a replay records nothing twice.
  */
+import { SpanAttribute } from "../../shared/protocol/base/span-attributes.ts";
 import { hash } from "node:crypto";
 import type { JournalEntry } from "../../shared/language/types.ts";
 import type { RunEnd, RunRow } from "../../shared/protocol/run/rows.ts";
@@ -32,10 +33,10 @@ export function recordRunSpan(space: string, row: RunRow, { state, at, error }: 
     startedAt: row.createdAt,
     endedAt: at,
     attributes: {
-      "cotal.space": space,
-      "cotal.run.id": row.runId,
-      "cotal.caller": row.startedBy,
-      "cotal.result": state,
+      [SpanAttribute.Space]: space,
+      [SpanAttribute.RunId]: row.runId,
+      [SpanAttribute.Caller]: row.startedBy,
+      [SpanAttribute.Result]: state,
     },
     errorCode: state === "failed" ? error?.code : undefined,
   });
@@ -54,7 +55,7 @@ export function recordStepSpan(row: RunRow, entry: JournalEntry): void {
     parent: row.trace?.traceparent,
     startedAt,
     endedAt,
-    attributes: { "cotal.run.id": row.runId, "cotal.result": status, "code.line.number": line },
+    attributes: { [SpanAttribute.RunId]: row.runId, [SpanAttribute.Result]: status, "code.line.number": line },
     errorCode: status === "failed" ? error?.kind : undefined,
   });
 }

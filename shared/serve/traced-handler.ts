@@ -1,4 +1,5 @@
 /** Records a span for each call or action whose request carries a trace context. */
+import { SpanAttribute } from "../protocol/base/span-attributes.ts";
 import { toCotalError } from "../protocol/base/errors.ts";
 import { activeTracer } from "../tracing/tracer.ts";
 import type { Handler } from "./handlers.ts";
@@ -19,7 +20,7 @@ export function tracedHandler(command: string, handle: Handler): Handler {
       throw thrown;
     } finally {
       const endedAt = startedAt + performance.now() - start;
-      const attributes = { "cotal.caller": call.from };
+      const attributes = { [SpanAttribute.Caller]: call.from };
       tracer.record({ name: command, kind: "server", traceparent, parent, startedAt, endedAt, attributes, errorCode });
     }
   };

@@ -100,7 +100,7 @@ test("a client that publishes faster than the limit is disconnected", OPTIONS, a
   await strict.ready();
   const { credential, nc } = await member("fast");
   await repeatUntilClosed(nc, () => flooder(nc, credential).presence(100));
-  await until("it is logged", () => strict.log().includes("message-rate"));
+  await expect.poll(strict.log).toContain("message-rate");
 });
 
 test("a client that keeps using a wildcard reply subject is disconnected", OPTIONS, async () => {
