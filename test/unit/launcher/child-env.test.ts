@@ -1,0 +1,10 @@
+import { expect, onTestFinished, test, vi } from "vitest";
+import { childEnv } from "../../../launcher/child-env.ts";
+
+test("daemons inherit the flood settings, but not the CLI's", () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const inherited = { COTAL_FLOOD_RESPONSE: "report", COTAL_AUTH_REQUEST_RATE: "50" };
+  for (const [name, value] of Object.entries({ ...inherited, COTAL_SERVER: "elsewhere" })) vi.stubEnv(name, value);
+  expect(childEnv()).toMatchObject(inherited);
+  expect(childEnv()).not.toHaveProperty("COTAL_SERVER");
+});
