@@ -2,9 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { cli, matching } from "../../support/cli.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/managed-space.ts";
+import { connectStoreObserver } from "../../support/store-observer.ts";
+import { readJson } from "../../../shared/broker/storage/json-rows.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 
@@ -44,9 +46,13 @@ test("W136R.08 an agent in a container answers messages and takes turns", async 
   await space.session.dm("boxed", "hello");
   await space.untilReceived("I am boxed");
   expect(await space.agents.turn({ agent: { name: "boxed" }, prompt: "work 0" })).toMatchObject({ status: "done" });
+  // The roster leaves out this field, so read the stored heartbeat.
+  const { nc, close } = await connectStoreObserver(space.plane.state, space.plane.server);
+  onTestFinished(close);
+  const heartbeat = () => readJson(nc, "cotal_presence_main", `${space.session.me.principal.owner}.boxed`);
   await expect
-    .poll(async () => JSON.stringify(await space.session.roster()), POLL)
-    .toContain(`"environment":"${String((await listed())[0]?.["id"])}"`);
+    .poll(heartbeat, { timeout: 20_000 })
+    .toMatchObject({ value: { environment: (await listed())[0]?.["id"] } });
 });
 
 test("W131M.17 the agent has its own user, and none of its manager's or the host's secrets", async () => {
