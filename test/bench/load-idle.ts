@@ -4,7 +4,7 @@ import { LOAD_SIZES, type Measured, measure, medianReceipt } from "./load.ts";
 import { countOf } from "./spread.ts";
 
 const MEMBERS = 25;
-/** As the sizing guide recommends for thousands of agents. */
+/** With the default expiry, 5,000 idle agents would renew 5,000 pulls a second. */
 const LIMITS = { pullExpiresMs: 20_000 };
 
 export async function loadIdle(report: Report, agents = 5000, seconds = 60): Promise<void> {
