@@ -17,7 +17,9 @@ const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
 /** `NODE_OPTIONS` and most `COTAL_*` settings are meant for the CLI. */
 const isInherited = (name: string): boolean =>
-  name === LIFETIME_LIMIT.variable || FLOOD_SETTING.test(name) || (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
+  name === LIFETIME_LIMIT.variable ||
+  FLOOD_SETTING.test(name) ||
+  (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
 
 /** Returns the inherited part of this process's environment, plus `overrides`. */
 export function childEnv(overrides: Readonly<Record<string, string>> = {}): Record<string, string> {
