@@ -46,13 +46,8 @@ x-space: &space
   NO_PROXY: ${NO_PROXY:-${no_proxy:-}}
   NODE_EXTRA_CA_CERTS: &extra-ca ${NODE_EXTRA_CA_CERTS:+/etc/cotal/extra-ca.pem}
 
-x-tracing: &tracing
-  OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
-  OTEL_EXPORTER_OTLP_PROTOCOL: ${OTEL_EXPORTER_OTLP_PROTOCOL:-}
-  OTEL_EXPORTER_OTLP_HEADERS: ${OTEL_EXPORTER_OTLP_HEADERS:-}
-  OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-}
-  OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-}
-  OTEL_RESOURCE_ATTRIBUTES: ${OTEL_RESOURCE_ATTRIBUTES:-}
+# The OTEL_* variables. In .env, they would also configure the tracing of Compose itself, and can fail its build.
+x-tracing: &tracing { path: tracing.env, required: false }
 
 x-auth: &auth
   <<: *space
@@ -215,11 +210,12 @@ services:
     <<: *daemon
     command: [node, --max-semi-space-size=8, services/workflow/main.ts]
     environment:
-      <<: [*space, *tracing]
+      <<: *space
       COTAL_WORKFLOW_KEYS: /keys/{space}
       COTAL_WORKFLOW_RETENTION_DAYS: ${COTAL_WORKFLOW_RETENTION_DAYS:-}
       # See launcher/daemon-memory.ts.
       MALLOC_MMAP_THRESHOLD_: "131072"
+    env_file: [*tracing]
     volumes: ["keys-workflow:/keys:ro,nocopy"]
     # One run may use 128 MiB for its values, and more for its journal.
     deploy: { resources: { limits: { cpus: "1", memory: 1g } } }
@@ -243,7 +239,7 @@ services:
     <<: *daemon
     command: [node, --max-semi-space-size=4, services/manager/main.ts]
     environment:
-      <<: [*space, *tracing]
+      <<: *space
       COTAL_MANAGER_KEYS: /keys/{space}
       COTAL_MANAGER_DATA: /managed/{space}
       COTAL_MANAGER_HOMES: /managed/.homes
@@ -253,8 +249,8 @@ services:
       COTAL_MANAGER_EXECUTION: ${COTAL_MANAGER_EXECUTION:-}
       # The image's cache belongs to another user.
       NODE_COMPILE_CACHE: /managed/.compiled
-    # The agents' API keys.
-    env_file: [{ path: agents.env, required: false }]
+    # agents.env has the agents' API keys.
+    env_file: [{ path: agents.env, required: false }, *tracing]
     # To start, stop and clean up after agents, which each have their own user id and no capabilities.
     user: root
     cap_add: [CHOWN, DAC_OVERRIDE, KILL, SETGID, SETUID]

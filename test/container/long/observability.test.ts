@@ -37,7 +37,8 @@ beforeAll(async () => {
   grafana = `127.0.0.1:${await freePort()}`;
   const files = "docker-compose.yml:deploy/observability.yml:test/container/long/collector.yml";
   const tracing = "OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:4318\nOTEL_EXPORTER_OTLP_PROTOCOL=http/json";
-  writeFileSync(join(place.root, ".env"), `COMPOSE_FILE=${files}\nCOTAL_GRAFANA_PUBLISH=${grafana}\n${tracing}\n`);
+  writeFileSync(join(place.root, ".env"), `COMPOSE_FILE=${files}\nCOTAL_GRAFANA_PUBLISH=${grafana}\n`);
+  writeFileSync(join(place.root, "tracing.env"), tracing);
   scrapeOften(place);
   project = await composeProject({ root: place.root });
   await project.compose("build");
