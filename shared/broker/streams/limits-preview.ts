@@ -25,6 +25,8 @@ export type Removal = {
 
 export type PreviewOptions = {
   readonly filter: string;
+  /** Counts through a consumer even if the stream allows direct gets, for a caller that may not read its messages. */
+  readonly useConsumer?: boolean;
   /** For tests: override the number of subjects checked for age, and the broker's clock. */
   readonly maxAgeChecks?: number;
   readonly nowMs?: number;
@@ -39,12 +41,12 @@ export async function previewLimits(
   nc: NatsConnection,
   stream: string,
   limits: HistoryLimits,
-  { filter, maxAgeChecks = MAX_AGE_CHECKS, nowMs }: PreviewOptions,
+  { filter, useConsumer = false, maxAgeChecks = MAX_AGE_CHECKS, nowMs }: PreviewOptions,
 ): Promise<Removal> {
   const { atMs, config } = await validateHistoryLimits(nc, stream, limits);
   const counts = await subjectCounts(nc, stream, filter);
   const { maxAgeSeconds, maxPerSubject } = limits;
-  const countFrom = config["allow_direct"] === true ? directCount : consumerCount;
+  const countFrom = config["allow_direct"] === true && !useConsumer ? directCount : consumerCount;
   const since = maxAgeSeconds === null ? undefined : (nowMs ?? atMs) - maxAgeSeconds * 1000;
   const toCheck = since === undefined ? [] : counts.bySubject.slice(0, maxAgeChecks);
   const recentCounts = new Map<string, number>();
@@ -59,7 +61,7 @@ export async function previewLimits(
   return { subjects: subjects.toSorted((a, b) => b.messages - a.messages), whole };
 }
 
-/** For streams without direct gets: creates a short-lived consumer and reads its pending count. */
+/** Creates a short-lived consumer and reads its pending count. */
 async function consumerCount(nc: NatsConnection, stream: string, subject: string, sinceMs: number): Promise<number> {
   const name = `count_${generateNonce(randomBytes)}`;
   const config = {
