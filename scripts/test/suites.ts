@@ -13,7 +13,6 @@ const CRASH = [
   "test/broker/ledger/serving-takeover.test.ts",
   "test/broker/trust/initialiser.test.ts",
   "test/e2e/{cli-delivery,mcp-recovery,rolling-restart}.test.ts",
-  "test/e2e/cli-serving.test.ts",
   "test/unit/trust/sweep.test.ts",
 ];
 
@@ -23,8 +22,6 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 /** Other tests that take too long for `npm test`. A quicker test must cover the same feature. */
 const SLOW = [
   "test/broker/auth/handles.test.ts",
-  "test/e2e/attach.test.ts",
-  "test/e2e/cli-{goals,pool}.test.ts",
   "test/broker/bench/*.test.ts",
   "test/broker/broker/store-upgrade.test.ts",
   "test/broker/client/evictions.test.ts",
@@ -39,13 +36,18 @@ const SLOW = [
   "test/broker/trust/{auth,revocation}.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
-  "test/e2e/cli-approvals.test.ts",
   "test/e2e/cli-run.test.ts",
-  "test/e2e/tracing.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
   "test/unit/provisioner/submitted-contract.test.ts",
   "test/unit/scripts/test.test.ts",
+];
+
+/** Slow tests that do not fit in CI's 30 minutes. */
+const EXTENDED = [
+  "test/broker/{manager/transfer-crash,pools/crash,trust/broker-rotation-crash}.test.ts",
+  "test/e2e/{attach,tracing}.test.ts",
+  "test/e2e/cli-{approvals,goals,pool,serving}.test.ts",
 ];
 
 /** The longest files of their projects. */
@@ -80,7 +82,7 @@ const quick = { sequence: { groupOrder: 1 }, maxWorkers: WORKERS, isolate: false
 const slow = { sequence: { groupOrder: 2 }, maxWorkers: WORKERS - 1, env: LOCAL_ENV };
 const installed = { sequence: { groupOrder: 3 }, maxWorkers: 3 };
 const container = { sequence: { groupOrder: 5 }, maxWorkers: 1 };
-const notQuick = [...CRASH, ...CLUSTER, ...SLOW];
+const notQuick = [...CRASH, ...CLUSTER, ...SLOW, ...EXTENDED];
 
 const PROJECTS = {
   integration: {
@@ -90,9 +92,10 @@ const PROJECTS = {
     exclude: ["test/{unit,bench,browser,package,agents,compat,long,container}/**", ...notQuick],
   },
   unit: { ...quick, env: LOCAL_ENV, include: ["test/unit/**/*.test.ts"], exclude: notQuick },
-  crash: { ...slow, include: CRASH, exclude: CLUSTER },
+  crash: { ...slow, include: CRASH, exclude: [...CLUSTER, ...EXTENDED] },
   cluster: { ...slow, include: CLUSTER },
   slow: { ...slow, include: SLOW, exclude: [...CRASH, ...CLUSTER] },
+  extended: { ...slow, include: EXTENDED },
   release: { ...installed, include: ["test/{package,agents,compat}/**/*.test.ts"] },
   browser: {
     ...installed,
@@ -119,16 +122,23 @@ export const projects: TestProjectInlineConfiguration[] = Object.entries(PROJECT
 export const DEFAULT_PROJECTS: readonly ProjectName[] = ["integration", "unit"];
 
 /** Projects whose temporary files may be in memory. Their tests kill processes but never the machine. */
-export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [...DEFAULT_PROJECTS, "crash", "cluster", "slow"];
+export const MEMORY_DISK_PROJECTS: readonly ProjectName[] = [
+  ...DEFAULT_PROJECTS,
+  "crash",
+  "cluster",
+  "slow",
+  "extended",
+];
 
 /** The flags of scripts/test.ts and the projects that each selects. */
 export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<string, readonly ProjectName[]>([
   ["--crash", ["crash"]],
   ["--cluster", ["cluster"]],
   ["--slow", ["crash", "cluster", "slow"]],
+  ["--extended", ["extended"]],
   ["--release", ["release"]],
   ["--browser", ["browser"]],
-  ["--long", [...DEFAULT_PROJECTS, "crash", "cluster", "slow", "release", "browser", "long"]],
+  ["--long", [...DEFAULT_PROJECTS, "crash", "cluster", "slow", "extended", "release", "browser", "long"]],
   ["--container", ["container"]],
   ["--installed", ["release", "browser", "container"]],
   ["--with-container", [...DEFAULT_PROJECTS, "container"]],
