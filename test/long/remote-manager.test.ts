@@ -64,6 +64,8 @@ async function forward(port: number, to: number, onData?: (text: string) => void
       .on("error", () => far.end())
       .on("data", (chunk) => onData?.(String(chunk)))
       .pipe(far);
+    // A socket with unread data never reports that it has closed.
+    near.on("close", () => far.unpipe().end().resume());
     far.on("error", () => near.destroy()).pipe(near);
   });
   await once(server.listen(file(`${port}.sock`)), "listening");
