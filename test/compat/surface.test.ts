@@ -1,10 +1,11 @@
-/** `surface.txt` is the output of `surfaceOf` for the release `fa777b2`. Never remove a line from it. */
+/** `surface.txt` lists the public names of the release `fa777b2`. Never remove a line from it. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { readPlane } from "../../launcher/plane-record.ts";
 import { isNode, parseSource, walk } from "../../scripts/check/source.ts";
-import { CHECKOUT, type Cli, cliAt, scratchDirectory } from "./release.ts";
+import { cli } from "../support/cli.ts";
+import { CHECKOUT, cliAt, scratchDirectory } from "./release.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 
@@ -28,10 +29,10 @@ function* exportsOf(file: string) {
 }
 
 /** A command with its arguments and flags, then its subcommands, all read from `--help`. */
-async function commandsOf(cli: Cli, path: string[] = []): Promise<string[]> {
-  const { stdout } = await cli.run(...path, "--help");
+async function commandsOf(path: string[] = []): Promise<string[]> {
+  const { out } = await cli([...path, "--help"]);
   // The names of placeholders are text for people; only their number and kind matter.
-  const help = stdout.replaceAll(" [options]", "").replaceAll(/([<[])[^\s>\].]+/g, "$1_");
+  const help = out.replaceAll(" [options]", "").replaceAll(/([<[])[^\s>\].]+/g, "$1_");
   const flags = captures(section(help, "Options"), /^ {2}(-.*?)(?: {2}|$)/gm);
   const names = [
     ...captures(help, /^Usage: (.*)/gm).map((usage) => `command ${usage}`),
@@ -41,7 +42,7 @@ async function commandsOf(cli: Cli, path: string[] = []): Promise<string[]> {
   for (const name of captures(help, /^ {2}(?!help|cotal|npx)([a-z][\w-]*)/gm)) {
     // Each command costs a process, and newer ones are not compared.
     if (!RELEASED.some((line) => line.startsWith(["command cotal", ...path, name].join(" ")))) continue;
-    names.push(...(await commandsOf(cli, [...path, name])));
+    names.push(...(await commandsOf([...path, name])));
   }
   return names;
 }
@@ -52,16 +53,15 @@ async function metricsOf(state: string) {
   return captures(pages.join("\n"), /^# TYPE (cotal_.*)/gm);
 }
 
-async function surfaceOf(root: string) {
-  const read = (file: string) => readFileSync(join(root, file), "utf8");
+async function currentSurface() {
+  const read = (file: string) => readFileSync(join(CHECKOUT, file), "utf8");
   const state = join(scratchDirectory(), "state");
-  const cli = cliAt(root, state);
-  await cli.up();
+  await cliAt(CHECKOUT, state).up();
   const names = [
     ...Object.entries(ENTRY_POINTS).flatMap(([entry, file]) =>
-      [...exportsOf(join(root, file))].map((name) => `export ${entry} ${name}`),
+      [...exportsOf(join(CHECKOUT, file))].map((name) => `export ${entry} ${name}`),
     ),
-    ...(await commandsOf(cli)),
+    ...(await commandsOf()),
     ...(await metricsOf(state)).map((name) => `metric ${name}`),
     ...captures(read("docs/reference/settings.md"), /^\| `(COTAL_\w+)`/gm).map((name) => `setting ${name}`),
     ...captures(section(read("docker-compose.yml"), "services"), /^ {2}([\w-]+):/gm).map((name) => `service ${name}`),
@@ -70,6 +70,6 @@ async function surfaceOf(root: string) {
 }
 
 test("every released export, command, flag, metric, setting and compose service still exists", async () => {
-  const current = await surfaceOf(CHECKOUT);
+  const current = await currentSurface();
   expect(RELEASED.filter((name) => !current.has(name))).toEqual([]);
 });
