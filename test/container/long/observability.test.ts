@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { runsOf } from "../../../shared/client/runs/index.ts";
 import { scratchDirectory } from "../../compat/release.ts";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/cli.ts";
@@ -129,6 +130,8 @@ async function emptyOf(base: string): Promise<string[]> {
 test("A.02 each query of the dashboard has a series, in Grafana too where there is one", async () => {
   const owner = await agents.as("cli");
   await definePersonas(owner, "scripted");
+  // Timers are counted when they fire.
+  await runsOf(owner).start({ source: 'await checkpoint("late", "Anyone?", { timeout: "3s" });' });
   await finishWaitingRun(owner, await startWaitingRun(owner));
   await expectServingExample(await servingSetup(project, scratchDirectory()));
   await expect.poll(() => emptyOf(project.prometheus), { timeout: 60_000, interval: 2000 }).toEqual([]);
