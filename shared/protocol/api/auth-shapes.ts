@@ -52,7 +52,7 @@ export type ActorNarrowArgs = z.infer<typeof ActorNarrowArgs>;
 export const PublicActor = z.looseObject(ActorRow.omit({ secretDigest: true }).shape);
 export type PublicActor = z.infer<typeof PublicActor>;
 
-/** Cleanup of stored posts that the actor may no longer read: `pending` until the delivery service deletes them. */
+/** Cleanup of copies that the actor may no longer read: `pending` until the delivery service deletes them (`swept`). */
 export const CopyCleanupState = z.enum(["swept", "pending", "none"]);
 export type CopyCleanupState = z.infer<typeof CopyCleanupState>;
 

@@ -48,9 +48,9 @@ export type ApprovalRequest = z.infer<typeof ApprovalRequest>;
 export const CheckpointTerms = z.object({
   /** JSON Schema of the answer's value. */
   schema: z.unknown().optional(),
-  /** The lifecycle that may resume it without the `approve` capability. */
+  /** The lifecycle that may resume the checkpoint without the `approve` capability. */
   holder: CheckpointHolder.optional(),
-  /** Lists it in `cotal approvals`. */
+  /** If set, `cotal approvals` lists the checkpoint. */
   approval: ApprovalRequest.optional(),
 });
 export type CheckpointTerms = z.infer<typeof CheckpointTerms>;

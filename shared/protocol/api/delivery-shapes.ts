@@ -68,6 +68,7 @@ export const AnycastTakesArgs = z.strictObject({});
  */
 export const AnycastTakesAnswer = z.looseObject({ takes: z.literal(true), epoch: z.string().min(1) });
 export type AnycastTakesAnswer = z.infer<typeof AnycastTakesAnswer>;
+
 /** Creates a durable membership for the caller (§7). `channel` is a concrete channel or a family such as `team.>`. */
 export const DurableJoinArgs = z.looseObject({
   channel: membership,

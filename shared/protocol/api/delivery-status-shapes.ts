@@ -78,6 +78,7 @@ export const PendingAnswer = z.looseObject({
 });
 export type PendingAnswer = z.infer<typeof PendingAnswer>;
 
+/** A channel post, a direct message or a role request. */
 export const SentKind = z.enum(["chat", "dm", "ask"]);
 export type SentKind = z.infer<typeof SentKind>;
 
@@ -192,6 +193,7 @@ export const DeliveryStatusAnswer = z.union([
     asOf: time,
     /** Newest first within each kind. There can be several if the sender reused an id. */
     found: z.array(TracedMessage),
+    /** How far the search went, per kind of message. */
     looked: z.array(SearchedRange),
   }),
 ]);

@@ -60,12 +60,13 @@ export type GoalAnswer = z.infer<typeof GoalAnswer>;
 export const GoalsArgs = z.strictObject({
   endpoint: endpoint.optional(),
   id: id.optional(),
+  /** Epoch milliseconds. The limit keeps the value within the range of a `Date`. */
   since: count.max(8e15).optional(),
   cursor: count.optional(),
 });
 export type GoalsArgs = z.infer<typeof GoalsArgs>;
 
-/** Oldest first, without results or error details. */
+/** The goals are listed oldest first, without results or error details. */
 export const GoalsAnswer = z.object({ goals: z.array(GoalStatus), cursor: count.optional() });
 export type GoalsAnswer = z.infer<typeof GoalsAnswer>;
 

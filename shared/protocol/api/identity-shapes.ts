@@ -51,7 +51,7 @@ export type EnrolledAgent = z.infer<typeof EnrolledAgent>;
 
 export const RunAdmitArgs = z.strictObject({
   runId,
-  /** Without a UID, the starter's current lifecycle. */
+  /** The actor that starts the run. Without a UID, this means its current lifecycle. */
   starter: LifecycleRef.partial({ uid: true }),
   /** The original ceiling, to admit a run again after its retirement or a restore. */
   ceiling: RunCeiling.optional(),
@@ -63,7 +63,7 @@ export type AdmittedRun = z.infer<typeof AdmittedRun>;
 export const RunRef = z.strictObject({ runId });
 export type RunRef = z.infer<typeof RunRef>;
 
-/** With `takeoverId` the credential is for the run's journal. Without it, it acts as the run in the front account. */
+/** Requests a run's credential: for its journal if `takeoverId` is set, otherwise to act in the front account. */
 export const RunLoginArgs = z.strictObject({ ...user, runId, takeoverId: runId.optional() });
 export type RunLoginArgs = z.infer<typeof RunLoginArgs>;
 export const RunLoginAnswer = z.looseObject({ ...issuedJwt, ...LifecycleRef.shape });

@@ -1,7 +1,8 @@
-/** Contract of the `manager` endpoint. Any instance answers for all of them. `shared/grants` defines who may call. */
+/** Contract of the `manager` endpoint. Any manager answers for all managers. `shared/grants` defines who may call. */
 import { defineCluster } from "../contract/declare.ts";
 import * as shape from "./manager-shapes.ts";
 
+// An `ephemeral` command is plain request-reply. A `journal` command is stored before it runs.
 const read = { class: "ephemeral", effect: "read" } as const;
 const write = { class: "ephemeral", effect: "write" } as const;
 const journal = {

@@ -113,7 +113,7 @@ export const LimitsPreviewAnswer = z.looseObject({
   subjects: count,
   /**
    * The subjects that lose the most messages, in descending order. `of` identifies the subject: `owner.actor.uid` for
-   * copies, sender and channel for chat, recipient and sender for direct messages.
+   * copies, sender and channel for chat, recipient and sender for direct messages. `kept` messages would remain.
    */
   most: z.array(z.looseObject({ of: z.string(), messages: count, kept: count })),
   /** False if the scan limit was reached, in which case the counts are lower bounds. */
@@ -187,7 +187,7 @@ export const Finding = z.looseObject({
   next: z.string(),
 });
 export type Finding = z.infer<typeof Finding>;
-/** Name of the check that each member group has a fan-out writer. It is silent while the delivery service starts. */
+/** Name of the check that each member group has a fan-out writer. */
 export const GROUP_CHECK = "member group";
 export const CheckAnswer = z.looseObject({
   findings: z.array(Finding),

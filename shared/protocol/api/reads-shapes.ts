@@ -71,7 +71,7 @@ export const HistoryAnswer = z.looseObject({
   unreadable: z.number().int().optional(),
 });
 
-/** Direct messages of the whole space, for an admin. */
+/** Requests a page of direct messages: the whole space's for an admin (`dm-history`), or the caller's (`own-dms`). */
 export const DmHistoryArgs = z.looseObject({
   fromSeq: sequence.optional(),
   limit: z.number().int().min(1).max(500).optional(),

@@ -71,7 +71,7 @@ export const WatchAnswer = z.object({
   changes: z.array(RecordChange).optional(),
   events: z.array(WatchedEvent).optional(),
   cursor: count,
-  /** True if the page was full. */
+  /** True if the page was full, so more may follow. */
   more: z.boolean(),
   /** True if the stream no longer continues from the requested cursor. */
   gap: z.boolean(),

@@ -9,6 +9,7 @@ const ackOffset = (tokens: readonly string[]): number => (tokens.length >= 11 ? 
 /** When the message with this ack subject was stored, in epoch milliseconds. */
 export function ackTimeMs(reply: string): number {
   const tokens = reply.split(".");
+  // Dropping six digits converts nanoseconds to milliseconds.
   return Number(tokens[ackOffset(tokens) + 5]?.slice(0, -6));
 }
 

@@ -25,7 +25,7 @@ export function assertSurvivesSanitizing(token: string): void {
   );
 }
 
-/** `existing` is for reading or leaving a channel, which may be older than `assertSurvivesSanitizing`. */
+/** `existing` skips `assertSurvivesSanitizing`, so that a channel older than that rule can still be read or left. */
 export type ChannelOptions = { readonly existing?: boolean };
 
 /**

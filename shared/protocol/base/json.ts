@@ -18,7 +18,8 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 
 /** Like `JSON.stringify`, but writes U+FFFD for half of a surrogate pair, which jq and other strict parsers reject. */
 export function wellFormedJson(value: unknown, indent?: number): string {
-  // `JSON.stringify` escapes only unpaired surrogates. Matching `\\` too keeps it from being read as the start of one.
+  // `JSON.stringify` escapes a surrogate only if it is unpaired. An escaped backslash is matched too, and left
+  // unchanged, so that the text after it is not mistaken for a `\u` escape.
   return JSON.stringify(value, undefined, indent).replace(/\\(?:\\|ud[89a-f][\da-f]{2})/g, (escape) =>
     escape.length === 2 ? escape : "\uFFFD",
   );

@@ -43,7 +43,7 @@ export function spaceNames(space: string) {
       sessions: `cotal_sessions_${space}`, // Two-way streams with endpoints.
       issued: `cotal_issued_${space}`, // Issuances.
       accepted: `cotal_accepted_${space}`, // Each credential's issuance.
-      admission: `cotal_admission_${space}`,
+      admission: `cotal_admission_${space}`, // Who started each workflow run, and what it may do.
       workflow: `cotal_workflow_${space}`, // Programs, results and schedules of workflow runs.
       acl: `cotal_acl_${space}`, // Each lifecycle's read list.
       members: `cotal_members_${space}`, // Durable memberships, which drive fan-out.
@@ -76,6 +76,7 @@ export function transferBucket(space: string, instanceId: string): string {
 /** A transcript's object name in a transfer bucket (§8), encoded as the NATS object store encodes names. */
 export function transferObject(hex: string): string {
   if (!/^[0-9a-f]{64}$/.test(hex)) throw badRequest("a transcript name must be a SHA-256 digest in hex");
+  // The 71 bytes take 96 characters with base64 padding, which Node's base64url omits.
   return Buffer.from(`sha256:${hex}`).toString("base64url").padEnd(96, "=");
 }
 

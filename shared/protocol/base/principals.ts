@@ -86,17 +86,17 @@ export function encodeToken(bytes: Uint8Array, length: number): string {
   const alphabet = "abcdefghijklmnopqrstuvwxyz234567";
   let bits = 0;
   let buffer = 0;
-  const out: number[] = [];
+  const charCodes: number[] = [];
   for (const byte of bytes) {
     buffer = ((buffer << 8) | byte) & 0xfff;
     bits += 8;
-    while (bits >= 5 && out.length < length) {
+    while (bits >= 5 && charCodes.length < length) {
       bits -= 5;
-      out.push(alphabet.charCodeAt((buffer >> bits) & 31));
+      charCodes.push(alphabet.charCodeAt((buffer >> bits) & 31));
     }
   }
-  if (out.length < length) throw badRequest(`need ${length} characters, got ${out.length}`);
-  return String.fromCharCode(...out);
+  if (charCodes.length < length) throw badRequest(`need ${length} characters, got ${charCodes.length}`);
+  return String.fromCharCode(...charCodes);
 }
 
 /** A source of random bytes, injected so that tests can be deterministic. */

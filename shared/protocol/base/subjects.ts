@@ -131,8 +131,9 @@ export function spaceSubjects(space: string) {
     liveServeReply: (plane: Plane) => `${prefix}.live.${planeToken(plane)}.*.*.reply.>`,
     dlv: (p: Principal, uid: string) => `${prefix}.dlv.${principalTokens(p)}.${uidToken(uid)}`,
     dlvAll: `${prefix}.dlv.>`,
+    /** Stores how far fan-out has got for one member group. */
     dlvMarker: (group: number) => `${prefix}.dlvpos.${groupToken(group)}`,
-    /** Records of skipped copies. Like markers, they are not backed up as copies. */
+    /** Records the copies skipped for a block of posts. It shares the markers' prefix, so a backup sees no copy. */
     dlvSkipped: (block: number) => `${prefix}.dlvpos.skipped_${block}`,
     dlvMarkers: `${prefix}.dlvpos.*`,
     /** A member's reports of the posts that it has handled live. */

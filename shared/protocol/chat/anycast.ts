@@ -37,6 +37,7 @@ export const TakeReply = z.union([
 ]);
 export type TakeReply = z.infer<typeof TakeReply>;
 
+/** A role holder. `taker` has the request now, and `previous` had it before it was redelivered. */
 const party = z.looseObject({ id: z.string(), name: z.string() });
 
 export const AnycastStatus = z.union([

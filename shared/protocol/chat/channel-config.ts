@@ -1,8 +1,8 @@
 /**
  * Channel settings and their defaults (§7).
  *
- * Invariant: only `effectiveConfig` resolves replay and delivery class. Join, history, fan-out and membership all use
- * it.
+ * Invariant: only `effectiveConfig` resolves replay and delivery class. Join, history, fan-out and membership all
+ * call that function, so they cannot disagree.
  */
 import { z } from "zod";
 import { REPLAY_WINDOW } from "../base/grammar.ts";

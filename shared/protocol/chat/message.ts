@@ -37,7 +37,10 @@ const base = {
 
 const absent = z.never().optional();
 
-/** The published shape: exactly one routing field. Exported as JSON Schema draft-07 (§5). */
+/**
+ * The published shape, exported as JSON Schema draft-07 (§5). It has exactly one routing field: `channel` for a post,
+ * `to` for a direct message, or `toService` for a role request.
+ */
 export const CotalMessage = z.xor([
   z.looseObject({ ...base, channel: z.string(), to: absent, toService: absent }),
   z.looseObject({ ...base, to: z.string(), channel: absent, toService: absent }),

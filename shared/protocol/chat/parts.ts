@@ -32,7 +32,7 @@ export type ArtifactPart = {
 export type ExtensionPart = { kind: `${string}.${string}`; [key: string]: unknown };
 export type Part = TextPart | DataPart | ArtifactPart | ExtensionPart;
 
-/** Marks a reply that was sent for a managed agent, not by its model. Do not answer it automatically. */
+/** Marks a reply that was sent on a managed agent's behalf, not by its model. Do not answer it automatically. */
 export const AUTOMATIC_PART = "ai.cotal.automatic";
 
 export function text(value: string): TextPart {

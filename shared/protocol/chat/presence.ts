@@ -193,10 +193,9 @@ export function readPresence(key: string, value: unknown, now: number, window = 
 }
 
 /**
- * Copy and type-check each field instead of spreading the input. A value such as `{"toString":null}` would throw when
- * printed and break the whole roster (§6).
+ * Copies and type-checks each field instead of spreading the input. A value such as `{"toString":null}` would throw
+ * when printed and break the whole roster (§6).
  */
-
 function readCondition(condition: { readonly code: string; readonly [field: string]: unknown }): RosterCondition {
   return {
     code: condition.code,

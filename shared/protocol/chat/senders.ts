@@ -1,4 +1,7 @@
-/** Identifies the sender of a message to the store account from its subject. */
+/**
+ * Subject helpers for the traffic monitor. They work out from a subject alone which principal or role sent a message
+ * from the front account to the store account.
+ */
 import { jsAck, jsApi, kvKeyOf } from "../base/broker-subjects.ts";
 import { spaceNames } from "../base/names.ts";
 import { type Principal, parseDashForm, parseDotForm } from "../base/principals.ts";
@@ -20,13 +23,15 @@ export function roleOf(space: string, subject: string): string | undefined {
 export function senderOf(space: string, subject: string): Principal | undefined {
   const { dm, dlv, bucket } = spaceNames(space);
   const inbox = consumerOf(dm, subject) ?? consumerOf(dlv, subject);
+  // An inbox consumer is named `dm_<owner>-<actor>-<uid>` or, for copies of posts, `dlv_<owner>-<actor>-<uid>`.
   if (inbox !== undefined) return parseDashForm(inbox.slice(inbox.indexOf("_") + 1, inbox.lastIndexOf("-")));
   const address = parsePlaneSubject(subject);
+  // An `epj` subject carries a submission to an endpoint, and names the caller.
   if (address?.plane === "epj") return { owner: address.owner, actor: address.actor };
   return parseDotForm(parseSubject(subject)?.sender ?? kvKeyOf(bucket.presence, subject) ?? "");
 }
 
-/** Crosses from the front to the store account like an acknowledgement, but addresses no consumer. */
+/** A subject for detecting dropped replies. It reaches the store account like an ack, but addresses no consumer. */
 export const routeProbeSubject = (space: string, id: string): string =>
   `${jsAck.of(spaceNames(space).dm, "route_probe").slice(0, -1)}${id}`;
 
@@ -36,4 +41,5 @@ export function rolePullSubjects(space: string): string[] {
   return [jsApi.next(task, "*"), jsAck.stream(task)];
 }
 
+/** The queue group of the traffic monitor's subscriptions. */
 export const MONITOR_QUEUE = "monitor";

@@ -81,7 +81,7 @@ function commandChanges(
     ),
     ...((old.pool === undefined) === (updated.pool === undefined) ? [] : ["its pool was added or removed"]),
     ...(old.modes ?? []).filter((mode) => !updated.modes?.includes(mode)).map((mode) => `the mode ${mode} was removed`),
-    // The governance head decides whether a governed trait may change.
+    // Governed traits are skipped here, because `nextGovernanceHead` checks them at registration.
     ...(old.traits ?? [])
       .filter(({ urn }) => !isGoverned(urn))
       .filter((trait) => !updated.traits?.some((candidate) => sameJson(candidate, trait)))

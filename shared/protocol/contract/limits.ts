@@ -2,8 +2,8 @@
  * Resource limits for schemas. Servers and callers run schemas written by others, so every cost is bounded. Exceeding a
  * limit causes `contract-invalid`.
  *
- * The protocol defines the first eight. The rest bound a single step, since time budgets are checked only between
- * steps.
+ * The protocol defines the limits up to `compiled`. The rest are Cotal's own. They bound memory and the cost of one
+ * pattern match, which a time budget cannot interrupt.
  */
 import { CotalError, ErrorCode } from "../base/errors.ts";
 

@@ -9,13 +9,13 @@ export const SPEND = "cotal-spend";
 /** Returns a copy, because artifact documents are shared. */
 export function meteredSchema(schema: Json): Json {
   if (!isMap(schema)) return schema;
-  const out: { [key: string]: Json } = { [SPEND]: weightOf(schema) };
+  const metered: { [key: string]: Json } = { [SPEND]: weightOf(schema) };
   for (const [name, keywordValue] of Object.entries(schema)) {
     const definition = keyword(name);
     if (definition === undefined || definition.annotation) continue;
-    out[name] = definition.holds === "value" ? keywordValue : meteredSubschemas(definition.holds, keywordValue);
+    metered[name] = definition.holds === "value" ? keywordValue : meteredSubschemas(definition.holds, keywordValue);
   }
-  return out;
+  return metered;
 }
 
 function meteredSubschemas(holds: "schema" | "list" | "map", keywordValue: Json): Json {

@@ -56,6 +56,7 @@ function strictToken(token: string): string {
 
 /** RE2 has no lookahead, but `^(?=A)(?!B)C` matches exactly if `^A` and `^C` do and `^B` does not. */
 function splitLookaheads(tokens: readonly string[]): Condition[] {
+  // Top-level terms: each is a single token or a whole parenthesised group.
   const terms: string[] = [];
   let depth = 0;
   for (const token of tokens) {

@@ -78,7 +78,7 @@ function equalsAnyOf(values: readonly Json[], meter: Meter): Validate {
 /** Returns the same string for two JSON values if and only if they are equal. */
 function equalityKey(value: unknown, meter: Meter): string {
   if (typeof value === "string") {
-    meter.spend(1 + (value.length >>> 5));
+    meter.spend(1 + (value.length >>> 5)); // One work unit per 32 characters.
     return JSON.stringify(value);
   }
   meter.spend(1);

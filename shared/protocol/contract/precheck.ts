@@ -1,6 +1,6 @@
 /**
- * Checks a value against a published schema. The endpoint validates the value too, so one that is too large to check
- * within the CPU budget passes here.
+ * Checks a value against a published schema in advance. A value that is too large to check within the CPU budget
+ * passes here, because the endpoint validates it too.
  */
 import { CotalError } from "../base/errors.ts";
 import type { CompiledSchema, Problem } from "./compile.ts";

@@ -60,17 +60,17 @@ const RULES: readonly Rule[] = [
 
 /** Throws if the pattern has no RE2 equivalent. */
 export function toRe2(source: string): string {
-  let out = "";
+  let translated = "";
   let inClass = false;
   let index = 0;
   while (index < source.length) {
     const match = matchRule(source, index, inClass);
     const token = match?.[0] ?? String.fromCodePoint(source.codePointAt(index) ?? 0);
     if (match === undefined && token === (inClass ? "]" : "[")) inClass = !inClass;
-    out += match === undefined ? token : match[1](token, inClass);
+    translated += match === undefined ? token : match[1](token, inClass);
     index += token.length;
   }
-  return out === "" ? "(?:)" : out;
+  return translated === "" ? "(?:)" : translated;
 }
 
 function matchRule(source: string, index: number, inClass: boolean): readonly [string, Rewrite] | undefined {

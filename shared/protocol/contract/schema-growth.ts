@@ -31,7 +31,7 @@ type Comparison = {
   /** Pairs already compared, so that recursive schemas terminate. */
   readonly visited: { readonly [mode in Mode]: Map<Json, Set<Json>> };
   /** The work queue. Recursion could overflow the stack on long reference paths. */
-  readonly open: {
+  readonly queue: {
     readonly mode: Mode;
     readonly before: LocatedSchema;
     readonly after: LocatedSchema;
@@ -62,9 +62,9 @@ const MAX_PAIRS = 20_000;
 export function schemaChanges(before: SchemaClosure, after: SchemaClosure, side: Side): string[] {
   if (before.digest === after.digest) return [];
   const visited = { grows: new Map(), stays: new Map() };
-  const open: Comparison["open"] = [{ mode: "grows", before: rootOf(before), after: rootOf(after), path: "" }];
-  const comparison: Comparison = { side, changes: [], visited, open };
-  for (const { mode, before: old, after: updated, path } of open) {
+  const queue: Comparison["queue"] = [{ mode: "grows", before: rootOf(before), after: rootOf(after), path: "" }];
+  const comparison: Comparison = { side, changes: [], visited, queue };
+  for (const { mode, before: old, after: updated, path } of queue) {
     comparePair(comparison, mode, old, updated, path);
   }
   return comparison.changes;
@@ -75,9 +75,9 @@ function rootOf(closure: SchemaClosure): LocatedSchema {
   return { schema: document, document, closure };
 }
 
-function enqueue({ open }: Comparison, mode: Mode, before: LocatedSchema, after: LocatedSchema, path: string): void {
-  if (open.length >= MAX_PAIRS) throw contractInvalid("the two schema revisions are too complex to compare");
-  open.push({ mode, before, after, path });
+function enqueue({ queue }: Comparison, mode: Mode, before: LocatedSchema, after: LocatedSchema, path: string): void {
+  if (queue.length >= MAX_PAIRS) throw contractInvalid("the two schema revisions are too complex to compare");
+  queue.push({ mode, before, after, path });
 }
 
 const MAX_PATH = 200;

@@ -6,8 +6,8 @@
  * 1. A caller's grant spells out its identity, so it cannot act as anyone else. It ends in `*` for the nonce, never in
  *    `>`. For a subscription, `permissionsOf` also denies longer subjects.
  * 2. A request grant may use `*` as the endpoint only for `describe` sent to any one instance (the `one` route).
- * 3. An instance's grant names one command, unless the list would not fit in a JWT. The `one` route requires the queue
- *    group named after the endpoint (§13.2).
+ * 3. An instance gets a grant per command, or a wildcard if those would not fit in a JWT. The `one` route requires the
+ *    queue group named after the endpoint (§13.2).
  */
 import { badRequest } from "../base/errors.ts";
 import { form, joinSubject, writeToken } from "./forms.ts";

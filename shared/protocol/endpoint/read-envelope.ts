@@ -50,6 +50,7 @@ export function readReply(bytes: Uint8Array): ReplyReading {
   return { ok: false, error: new CotalError(errorCode, message, { outcome: Outcome.Unknown, cause }) };
 }
 
+/** `epe` is the subject token of endpoint events. */
 export type EventSubject = Extract<PlaneSubject, { plane: "epe" }>;
 
 export type EventReading =

@@ -1,6 +1,6 @@
 /**
- * Instance status reports (§13.2), published to `cotal.<space>.epr.<endpoint>.<instanceId>.<epoch>.svc.status`. Their
- * only consumer is the provisioner's record writer, which copies them to the records bucket.
+ * Instance status reports (§13.2), published to `cotal.<space>.epr.<endpoint>.<instanceId>.<epoch>.svc.status` (`epr`
+ * marks an endpoint's record updates). Only the provisioner's record writer reads them, to update the records bucket.
  *
  * Invariants
  * 1. The instance and epoch come from the subject, which the credential restricts. An epoch in the body is ignored.

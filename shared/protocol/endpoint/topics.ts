@@ -1,7 +1,7 @@
 /**
  * Builds and parses topics, the final tokens of a subject that say what an endpoint's event or fact is about (§13.2).
- * Most concern submissions (requests stored before they run), goals (runs of a
- * long-running command) and checkpoints (where a goal waits to be resumed).
+ * Most concern submissions (requests stored before they run), goals (runs of a long-running command) and checkpoints
+ * (where a goal waits to be resumed).
  *
  * Invariants
  * 1. A caller's topics include its owner, actor and UID. Subject permissions can therefore restrict reads, and ids from

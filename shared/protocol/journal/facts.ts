@@ -15,14 +15,14 @@ import type { SubmissionRef, Submitter } from "./subjects.ts";
 
 const FactCaller = z.object({ id: z.string(), lifecycleUid: z.string() });
 const FactError = z.object({ code: z.string(), detail: z.string().optional() });
-const stamp = { v: z.literal(1), ts: count };
+const versionAndTime = { v: z.literal(1), ts: count };
 /** `sourceSeq` is the submission's stream sequence. */
-const submission = { ...stamp, id: z.string(), fingerprint: z.string(), sourceSeq: count };
+const submission = { ...versionAndTime, id: z.string(), fingerprint: z.string(), sourceSeq: count };
 
 /** The route on which any one instance of the endpoint executes accepted work. */
 export const EFFECTS_ROUTE = "effects";
 
-/** Has everything needed to run the command, so that nobody reads the untrusted submission again. */
+/** An acceptance has everything needed to run the command, so that nobody reads the untrusted submission again. */
 export const AcceptanceFact = z.object({
   ...submission,
   decision: z.literal("accepted"),
@@ -55,7 +55,7 @@ export type DecisionFact = z.infer<typeof DecisionFact>;
 
 /** Replaces the decision for a submission that cannot be parsed or exceeds its command's limits. */
 export const QuarantineFact = z.object({
-  ...stamp,
+  ...versionAndTime,
   decision: z.literal("quarantined"),
   sourceSeq: count,
   submissionDigest: z.string(),
@@ -69,7 +69,7 @@ export const BindFact = z.object(submission);
 export type BindFact = z.infer<typeof BindFact>;
 
 export const ResultFact = GoalOutcome.extend({
-  ...stamp,
+  ...versionAndTime,
   goalId: z.string(),
   fingerprint: z.string(),
   outcomeDigest: z.string(),
@@ -88,9 +88,9 @@ export const EffectFact = z.object({
 });
 export type EffectFact = z.infer<typeof EffectFact>;
 
-/** A goal without this row is `accepted`. A result fact overrides it. */
+/** A goal's state while it runs. Without this row the goal is `accepted`, and a result fact overrides the row. */
 export const GoalStatusRow = z.object({
-  ...stamp,
+  ...versionAndTime,
   state: z.enum(GOAL_STATES),
   /** How many times an instance has started the goal. */
   attempt: count,
@@ -143,6 +143,6 @@ export function goalStatusOf(
   if (end === undefined) return status;
   const { error, receipt, ts: finishedAt } = end;
   if ("state" in end) return { ...status, state: end.state, data: end.data, error, finishedAt, receipt };
-  const ran = error === undefined ? "succeeded" : "failed";
-  return { ...status, state: end.outcome === "ran" ? ran : "cancelled", error, finishedAt, receipt };
+  const stateIfRan = error === undefined ? "succeeded" : "failed";
+  return { ...status, state: end.outcome === "ran" ? stateIfRan : "cancelled", error, finishedAt, receipt };
 }

@@ -12,7 +12,7 @@ type Address = Submitter & {
   readonly target?: { readonly mode: AuthzMode } | undefined;
 };
 
-/** `address` comes from the subject. `body` must be I-JSON, but may be incomplete: absent fields are left out. */
+/** `address` comes from the subject. `body` must be I-JSON (RFC 7493). Fields that it lacks are left out. */
 export function fingerprintOf(address: Address, body: Readonly<Record<string, unknown>>): string {
   const { op, target, auth, args, goalId, id } = body;
   const { inputDigest, outputDigest } = isObject(op) ? op : {};

@@ -17,16 +17,16 @@ export type GoalState = (typeof GOAL_STATES)[number];
 
 export const isTerminal = (state: string): state is TerminalState => TERMINAL_STATES.some((name) => name === state);
 
-const OPEN_EDGES: Readonly<Record<Exclude<GoalState, TerminalState>, readonly GoalState[]>> = {
+const UNFINISHED_TRANSITIONS: Readonly<Record<Exclude<GoalState, TerminalState>, readonly GoalState[]>> = {
   accepted: ["running", "cancelling"],
   running: ["running", "waiting", "cancelling"],
   waiting: ["running", "waiting", "cancelling"],
   cancelling: [],
 };
 
-/** Any open goal may finish, and a finished one never changes. */
+/** Any unfinished goal may move to a terminal state, and a finished one never changes. */
 export const goalMayMove = (from: GoalState, to: GoalState): boolean =>
-  !isTerminal(from) && (isTerminal(to) || OPEN_EDGES[from].includes(to));
+  !isTerminal(from) && (isTerminal(to) || UNFINISHED_TRANSITIONS[from].includes(to));
 
 /** `graceful` waits for the handler to stop. `terminate` ends the goal at once. Both abort the handler's signal. */
 export const CancelMode = z.enum(["graceful", "terminate"]);

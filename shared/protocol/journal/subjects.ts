@@ -1,6 +1,6 @@
 /**
- * Subjects and consumer names for submissions and goals. `../endpoint/planes.ts` lists the stored subjects. This file
- * adds two that no stream captures:
+ * Subjects and consumer names for submissions and goals. Streams store submissions (`epj`), facts (`epf`) and events
+ * (`epe`); see `../endpoint/planes.ts`. This file adds two kinds of subject that no stream captures:
  * - `epn.<endpoint>.<caller>.<id>`: a notice, which tells a caller that its decision or result has been stored.
  * - `epx.<endpoint>.<instanceId>.<epoch>.…`: messages between the provisioner and an instance that executes goals.
  */
@@ -60,7 +60,7 @@ export const factSubject = (space: string, endpoint: string, topic: FactTopic): 
 type Prefixes = Submitter & Readonly<Record<"space" | "endpoint" | "fact" | "caller" | "notice", string>>;
 let lastPrefixes: Prefixes | undefined;
 
-/** Validating tokens is costly, and consecutive subjects usually differ only in their id. */
+/** Caches the last result: validating tokens is costly, and consecutive subjects usually differ only in their id. */
 function prefixesOf(space: string, { endpoint, owner, actor, uid }: Omit<SubmissionRef, "id">): Prefixes {
   const last = lastPrefixes;
   const isSameCaller = last !== undefined && last.uid === uid && last.actor === actor && last.owner === owner;
@@ -75,9 +75,11 @@ function callerFact(space: string, ref: Omit<SubmissionRef, "id">, family: FactT
   return `${fact}.${family}.${caller}.${writeToken("id", id)}`;
 }
 
+/** A submission's decision (`dec`) and, if it is not an action, the fact that it has taken effect (`eff`). */
 export const decisionSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "dec", ref.id);
 export const effectSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "eff", ref.id);
 
+/** The fact that reserves a goal id for one submission. */
 export const bindSubject = (space: string, goal: GoalRef): string =>
   `${callerFact(space, goal, "goal", goal.goalId)}.bind`;
 

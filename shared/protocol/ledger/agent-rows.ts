@@ -29,7 +29,7 @@ export const NAME_TRANSITIONS = {
 } as const;
 export type NameState = keyof typeof NAME_TRANSITIONS;
 
-const name = {
+const nameFields = {
   v: z.literal(1),
   owner: z.string(),
   name: z.string(),
@@ -37,7 +37,7 @@ const name = {
   manager: z.string(),
   agentId: z.string(),
 };
-const claimed = { ...name, claimant: SpawnGoal, secretDigest: z.string() };
+const claimed = { ...nameFields, claimant: SpawnGoal, secretDigest: z.string() };
 const enrolled = { ...claimed, lifecycleUid: z.string() };
 
 export const NameRow = z.discriminatedUnion("state", [
@@ -45,7 +45,7 @@ export const NameRow = z.discriminatedUnion("state", [
   z.strictObject({ ...enrolled, state: z.literal("launching") }),
   z.strictObject({ ...enrolled, state: z.enum(["live", "preserved", "relaunching"]), runtimeOwner: Executor }),
   z.strictObject({ ...enrolled, state: z.literal("draining"), runtimeOwner: Executor.optional() }),
-  z.strictObject({ ...name, state: z.literal("released"), claimant: z.null() }),
+  z.strictObject({ ...nameFields, state: z.literal("released"), claimant: z.null() }),
 ]);
 export type NameRow = z.infer<typeof NameRow>;
 

@@ -1,6 +1,6 @@
 /**
- * An instance authority allows one endpoint instance to run on a machine that has no key of the space (§13.1). There
- * are four families. They share the operations in `shared/ledger/authority`, and differ only as `AUTHORITIES` says.
+ * An instance authority allows one endpoint instance to run on a machine that has no key of the space (§13.1). Its
+ * four kinds (families) share the operations in `shared/ledger/authority`, and differ only as `AUTHORITIES` says.
  */
 import { z } from "zod";
 import type { CotalError } from "../base/errors.ts";
@@ -21,7 +21,7 @@ export type AuthorityRules = {
   readonly capability?: string;
   /** Maximum number of one owner's authorities that are not revoked. */
   readonly maxPerOwner?: number;
-  /** How many agents it may run. `one` also means: only by name, without restarts and without attach sessions. */
+  /** How many agents it may run. With `one`, a spawn must name this manager, and gets no restart or attach session. */
   readonly agents: "many" | "one" | "none";
 };
 

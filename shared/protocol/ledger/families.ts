@@ -16,9 +16,9 @@ export type FamilyBucket = "auth" | "records" | "acl" | "sessions" | "issued" | 
  */
 export const AUTH_FAMILIES = {
   gate: "kept", // Whether a lifecycle may get credentials.
-  epgate: "kept", // The same for an endpoint instance.
+  epgate: "kept", // Whether an endpoint instance may get credentials.
   eplogin: "kept", // An endpoint instance's host and latest credential.
-  srcgate: "kept", // The same for a handle.
+  srcgate: "kept", // Whether a handle may be used to get credentials.
   servicename: "kept", // Who owns an endpoint name.
   servicepolicy: "kept", // Reserved by the specification; not written.
   stage: "kept", // An operation's inputs, saved for retries.

@@ -22,7 +22,7 @@ export type InstanceLogin = z.infer<typeof InstanceLogin>;
 /** The instance's latest credential. */
 export const InstanceLoginRow = InstanceLogin.extend({
   v: z.literal(1),
-  /** The host's root credential. Replacing that one invalidates this one. */
+  /** The host's root credential. If that is replaced, the instance's credential becomes invalid. */
   hostCredentialId: z.string(),
   /** Expiry of the key's last JWT that the broker accepts without the auth callout, or 0. */
   directExpires: z.int().nonnegative(),

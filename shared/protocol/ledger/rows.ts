@@ -56,9 +56,11 @@ const headBase = {
   /** The daemon that activated the lifecycle. */
   managerInstance: z.string(),
   processEpoch: count,
+  /** The root credential that bearer tokens must name. A takeover clears it. */
   currentCredentialId: z.string().optional(),
   lastTakeoverOpId: z.string().optional(),
 };
+
 /** Written before a new lifecycle is activated, so that a retry uses the same values. */
 export const ActivationStage = z.strictObject({
   v: z.literal(1),
@@ -120,7 +122,7 @@ export const AclRow = z.strictObject({
   capabilities: StoredCapabilities.optional(),
   /** Set for a workflow run that a managed agent started. */
   startedByAgent: z.literal(true).optional(),
-  /** Whether the lifecycle has an inbox: its `dm_` and `dlv_` consumers. */
+  /** Whether the lifecycle has an inbox: its consumers of direct messages and of copies of posts. */
   durables: z.boolean(),
   credential: CredentialId,
   at: count,

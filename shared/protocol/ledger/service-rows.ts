@@ -79,7 +79,7 @@ export const GovernedCommand = z.strictObject({
 });
 export type GovernedCommand = z.infer<typeof GovernedCommand>;
 
-/** The last registration to update the head. If its `spec` row does not match, it stopped before writing that. */
+/** The last registration to update the head. If the `spec` row differs, the registration stopped before writing it. */
 export const LatestRegistration = z.strictObject({
   opId: z.string().regex(ID_TOKEN),
   instanceId: z.string().regex(LIFECYCLE_UID),

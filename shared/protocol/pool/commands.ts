@@ -9,7 +9,7 @@ import { ITEM_KEY } from "./subjects.ts";
 
 /** Maximum number of leases or results in one request. */
 export const MAX_BATCH = 128;
-/** Short, because an item that is leased to a dead worker's request waits until that lease expires. */
+/** Kept short: if a worker dies while its request waits, an item may be leased to it and stall until the lease ends. */
 export const MAX_LEASE_WAIT_MS = 2000;
 /** The levels of nesting that a reply adds around an outcome. */
 const REPLY_DEPTH = 8;
@@ -28,7 +28,7 @@ export const Lease = LeaseRef.extend({
 });
 export type Lease = z.infer<typeof Lease>;
 
-/** `lease`, to take new items. A retry with the same `key` gets the same leases while they are remembered. */
+/** Arguments of `lease` for new items. A retry with the same `key` gets the same leases while they are remembered. */
 export const TakeArgs = z.strictObject({
   pool,
   max: count.min(1).max(MAX_BATCH).default(1),
@@ -39,7 +39,7 @@ export type TakeArgs = z.infer<typeof TakeArgs>;
 export const TakeAnswer = z.object({ leases: z.array(Lease), leaseMs: count });
 export type TakeAnswer = z.infer<typeof TakeAnswer>;
 
-/** `lease`, to extend leases. */
+/** Arguments of `lease` for extending existing leases. */
 export const RenewArgs = z.strictObject({ pool, renew: batchOf(LeaseRef) });
 
 export const Commit = LeaseRef.extend({

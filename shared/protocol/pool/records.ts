@@ -8,7 +8,7 @@ import { GoalOutcome, MAX_GOAL_BYTES } from "../journal/goal.ts";
 /** Maximum size of a stored item: a full submission and the fields around it. */
 export const MAX_ITEM_BYTES = MAX_GOAL_BYTES + 4096;
 
-/** What all records of an item repeat from its acceptance, so that settling the item need not read that. */
+/** Fields that every record of an item copies from its acceptance fact, so that finishing it need not read the fact. */
 const Origin = z.object({ v: z.literal(1), fingerprint: z.string(), sourceSeq: count, acceptedAt: count });
 
 /** The fields of a queued item that leasing needs. Its request was validated when it was accepted. */
@@ -26,17 +26,17 @@ export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0 }: Accepta
   return { v: 1, fingerprint, sourceSeq, acceptedAt: ts, workExpiry };
 }
 
-/** Canonical, so that a repair after a crash writes the same bytes. */
+/** Uses canonical JSON, so that a repair after a crash writes the same bytes. */
 export function encodeItem(fact: AcceptanceFact): Uint8Array {
   return Buffer.from(canonicalJson({ ...originOf(fact), id: fact.id, caller: fact.caller, request: fact.request }));
 }
 
 /** `fencingToken` counts the item's leases. It is 0, and there is no worker, if the item ended without a lease. */
-const holder = { fencingToken: count, worker: AcceptanceFact.shape.caller.optional() };
+const leaseFields = { fencingToken: count, worker: AcceptanceFact.shape.caller.optional() };
 
 /** An item's latest lease. */
 export const LeaseRow = Origin.extend({
-  ...holder,
+  ...leaseFields,
   workExpiry: count,
   leaseDeadline: count,
   /** Lets any provisioner acknowledge the delivery. Workers never see it. */
@@ -45,7 +45,7 @@ export const LeaseRow = Origin.extend({
 export type LeaseRow = z.infer<typeof LeaseRow>;
 
 /** An item's result. `worker` is present only if a worker committed it. */
-export const WorkFact = Origin.extend({ ...GoalOutcome.shape, ...holder, ts: count });
+export const WorkFact = Origin.extend({ ...GoalOutcome.shape, ...leaseFields, ts: count });
 export type WorkFact = z.infer<typeof WorkFact>;
 
 /** The keys of submissions that have been promised a slot in a pool, and may not be in its queue yet. */

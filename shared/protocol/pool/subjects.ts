@@ -48,6 +48,7 @@ export type PoolSubjects = Readonly<Record<"item" | "lease" | "result", (key: st
 
 export function poolSubjects(space: string, ref: PoolRef): PoolSubjects {
   const [endpoint, pool] = [endpointToken(ref.endpoint), writeToken("pool", ref.pool)];
+  // Items are queued under `epw` (endpoint work). Their results are stored under `epf` (endpoint facts).
   const items = `${ROOT}.${spaceToken(space)}.epw.${endpoint}.${pool}.`;
   const results = `${ROOT}.${space}.epf.${endpoint}.wrk.${pool}.`;
   const leases = kvKey(spaceNames(space).bucket.records, `lease.${endpoint}.${pool}`);

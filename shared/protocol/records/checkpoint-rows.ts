@@ -28,7 +28,7 @@ export type CheckpointSpec = z.infer<typeof CheckpointSpec>;
 
 const timer = { v, generation: count, deadline: count, observedSpecRevision: count };
 
-/** `cp.<endpoint>.<token>.status`. Once settled, it is a copy of the settlement that outlives the facts stream. */
+/** `cp.<endpoint>.<token>.status`. When the checkpoint ends, this row copies its `Settlement` fact and outlives it. */
 export const CheckpointStatus = z.discriminatedUnion("state", [
   z.strictObject({ ...timer, state: z.literal("waiting") }),
   z.strictObject({ ...timer, state: z.literal("resumed"), settledAt: count, settledAnswerId: id.optional() }),
@@ -55,6 +55,7 @@ export type TimerMessage = z.infer<typeof TimerMessage>;
 export const derivedId = (value: unknown): string =>
   createHash("sha256").update(canonicalJson(value)).digest("base64url");
 
+/** Settlements are stored under `epf` (endpoint facts), and timers under `ept` (endpoint timers). */
 export function settlementSubject(space: string, { endpoint, token }: CheckpointRef): string {
   return planeSubject(space, { plane: "epf", endpoint, topic: factTopic({ family: "cp", token }) });
 }

@@ -1,4 +1,7 @@
-/** Subjects of the events that a contract declares: `epe.<endpoint>.<instanceId>.<epoch>.ev.<cluster>.<event>`. */
+/**
+ * Subjects of the events that a contract declares: `epe.<endpoint>.<instanceId>.<epoch>.ev.<cluster>.<event>`. `epe`
+ * marks all endpoint events, and `ev` the declared ones.
+ */
 import { ROOT, spaceToken } from "../base/subjects.ts";
 import { joinSubject, writeToken } from "../endpoint/forms.ts";
 import { endpointToken } from "../endpoint/names.ts";

@@ -6,6 +6,7 @@ import { badRequest } from "../base/errors.ts";
 const MAX_STORED_DEPTH = 64;
 
 export function isStorable(value: unknown): boolean {
+  // Start counting at a depth that leaves only `MAX_STORED_DEPTH` levels.
   return nonJsonPath(value, "value", MAX_DEPTH - MAX_STORED_DEPTH) === undefined;
 }
 

@@ -39,7 +39,7 @@ export const RegistrationStep = z.discriminatedUnion("kind", [
 ]);
 export type RegistrationStep = z.infer<typeof RegistrationStep>;
 
-/** `prepare` returns no sentinel. */
+/** The answer to a `RegistrationStep`. `sentinel` is absent for `prepare`. */
 export const Registration = z.object({
   instanceId,
   owner: z.string(),
@@ -52,8 +52,8 @@ export type Registration = z.infer<typeof Registration>;
 const user = { actor, installation: instanceId, name, request: RegistrationStep };
 export const ManagerRequest = z.strictObject({ space: z.string(), idToken: z.string().min(1), ...user });
 
-/** The manager generates `secret`. The first one that is presented with the bootstrap secret replaces that. */
 const environment = { owner, environmentId: name, request: RegistrationStep };
+/** The manager generates `secret`. Only the first `secret` presented with a bootstrap secret is accepted afterwards. */
 export const EnvironmentRequest = z.strictObject({
   space: z.string(),
   ...environment,
@@ -89,7 +89,7 @@ export type RegisterArgs = z.infer<typeof RegisterArgs>;
 
 const agent = EnvironmentAgent.extend({ capabilities: RequestedCapabilities });
 
-/** `enrols` is an agent that the manager is about to enrol. */
+/** Asks whether a remote manager is still authorised and, with `enrols`, whether it may enrol that agent. */
 export const CheckArgs = z.strictObject({
   instanceId,
   epoch: positive,
@@ -97,7 +97,7 @@ export const CheckArgs = z.strictObject({
 });
 export type CheckArgs = z.infer<typeof CheckArgs>;
 
-/** Repeat it with `bootstrapDigest` once the environment is running. `expires` is in Unix seconds. */
+/** Authorises an environment. Send again with `bootstrapDigest` once it is running. `expires` is in Unix seconds. */
 export const AdmitArgs = z.strictObject({
   owner,
   environmentId: name,
@@ -108,6 +108,7 @@ export const AdmitArgs = z.strictObject({
 export type AdmitArgs = z.infer<typeof AdmitArgs>;
 export const Admitted = z.object({ instanceId });
 
+/** Names the instance that may be the platform's control manager. Each revocation leads to the next revision. */
 export const Assignment = z.strictObject({ accountPublicKey: z.string(), instanceId, assignmentRevision: positive });
 export type Assignment = z.infer<typeof Assignment>;
 export const PlatformArgs = Assignment.extend({ request: RegistrationStep });

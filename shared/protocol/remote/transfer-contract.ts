@@ -4,9 +4,9 @@ import { LIFECYCLE_UID } from "../base/grammar.ts";
 import { defineCluster } from "../contract/declare.ts";
 import { count } from "../contract/documents.ts";
 
-/** A manager keeps about half as much per agent. */
+/** About twice the size of the transcript that a manager retains for an agent. */
 export const MAX_TRANSCRIPT_BYTES = 4 * 1024 * 1024;
-/** Fits a client's payload limit, also as base64. */
+/** A chunk fits a client's payload limit, even when encoded as base64. */
 export const CHUNK_BYTES = 128 * 1024;
 
 const instanceId = z.string().regex(LIFECYCLE_UID);
@@ -34,7 +34,7 @@ export const TRANSFER_CLUSTER = defineCluster({
   commands: [{ name: "transcript-receive", ...write, input: TransferRef, output: ReceiveAnswer }],
 });
 
-/** Served by the provisioner. Whoever creates a stream can copy others into it, so the manager may not. */
+/** Served by the provisioner, because a manager that could create a stream could copy other streams into it. */
 export const TRANSFER_BUCKET_CLUSTER = defineCluster({
   urn: "ai.cotal.transfer-bucket.v1",
   revision: 1,

@@ -11,6 +11,7 @@ const ID = form("id");
 /** Returns `id` if it is one subject token, and otherwise throws `bad-request`. */
 export const idToken = (id: string): string => ID.write({ id }).join("");
 
+/** `wfj` stands for workflow journal. */
 export const journalSubject = (space: string, runId: string): string =>
   `${spaceSubjects(space).prefix}.wfj.${idToken(runId)}`;
 
@@ -32,6 +33,7 @@ export const RunSpec = z.strictObject({
   pins: z.strictObject({
     seed: z.string(),
     startedAt: count,
+    /** Units of computation: between yields to the event loop, and in total. `effectCeiling` limits journal steps. */
     yieldEvery: count,
     stepBudget: count,
     effectCeiling: count,
@@ -42,6 +44,7 @@ export const RunSpec = z.strictObject({
 });
 export type RunSpec = z.infer<typeof RunSpec>;
 
+/** The workflow host process that drives a run, and the fencing token of its claim. */
 const Driver = z.strictObject({ holder: z.string(), epoch: count, fencingToken: count });
 export type Driver = z.infer<typeof Driver>;
 

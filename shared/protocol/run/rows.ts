@@ -54,7 +54,7 @@ export type RunEnd = z.infer<typeof RunEnd>;
 export const RunRow = z.looseObject({
   ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true }).shape,
   v: z.literal(1),
-  /** Tells the starter from a later actor of the same name. */
+  /** Distinguishes the starter from a later actor of the same name. */
   starterUid: z.string(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
@@ -67,7 +67,7 @@ export const RunRow = z.looseObject({
   wake: Wake.optional(),
   /** Keeps the run unloaded until this time, while a migration is checked. */
   heldUntil: count.optional(),
-  /** The latest migration, the journal's length then, and the pending steps that it dropped. The next driver cancels them. */
+  /** The latest migration. `entries` was the journal's length, and the next driver cancels the `dropped` steps. */
   migration: z.object({ id: z.string(), by: z.string(), entries: count, dropped: z.array(z.string()) }).optional(),
   paused: RunError.optional(),
   /** Consecutive failures of hosts to make progress, and the latest cause. */

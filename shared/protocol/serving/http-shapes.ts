@@ -1,4 +1,7 @@
-/** The JSON bodies of `/serving/v1`. The OpenAPI document is generated from them. */
+/**
+ * The JSON bodies of `/serving/v1`. The OpenAPI document is generated from them. `records.ts` defines the terms and the
+ * binary records: `SV1n` is `Send`, `SV1r` is `Read` and `SV1z` is `Proof`. A `Disposition` shows a `Rejection`.
+ */
 import { z } from "zod";
 import { SPACE_TOKEN } from "../base/grammar.ts";
 import { HEX } from "./codec.ts";

@@ -114,7 +114,7 @@ export type SignedSend = c.ValueOf<typeof SignedSend>;
 export const Invocation = c.record("i", c.struct({ service: u64, target: u64, ...waitFields, ...submitFields }));
 export type Invocation = c.ValueOf<typeof Invocation>;
 
-/** An operation or rejection, with its key. */
+/** An operation or rejection, with its key. Both kinds of key have 21 bytes (see `keys.ts`). */
 const Entry = c.struct({ key: c.fixed(21), record: c.inline(194) });
 
 /** An owner's latest commit: its progress through the inputs, the calls that it must make, and the newest records. */
@@ -225,6 +225,7 @@ export const Rejection = c.record(
 );
 export type Rejection = c.ValueOf<typeof Rejection>;
 
+/** `follow` streams an operation's status, `disposition` reads a rejection, and `observe` traces a signed request. */
 const Query = c.union({
   status: { operation: u64 },
   result: { operation: u64 },

@@ -18,7 +18,7 @@ export function servingSubjects(space: string) {
     inputsFrom: (service: number, principal: number) => `${prefix}.in.${service}.${principal}.*`,
     /** Unused, except while a restore fills gaps in the stream. */
     gap: `${prefix}.gap`,
-    /** Where owners announce their commits to gateways. The stream does not capture it. */
+    /** Where a service's process announces commits to gateways. It has no dot, so the stream does not capture it. */
     commits: `${prefix}commit`,
   } as const;
 }

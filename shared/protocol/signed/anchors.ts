@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID, USER_NKEY } from "../base/grammar.ts";
 
+/** At most the end of the year 9999. */
 export const UnixSeconds = z.int().nonnegative().max(253_402_300_799);
 export const KeyId = z.string().regex(ID_TOKEN);
 /** Ed25519, in unpadded base64url. */

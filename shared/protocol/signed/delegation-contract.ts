@@ -22,6 +22,7 @@ export type SessionOpenArgs = z.infer<typeof SessionOpenArgs>;
 export const SessionOpenAnswer = z.object({ holder: z.string(), serving: z.string() });
 export type SessionOpenAnswer = z.infer<typeof SessionOpenAnswer>;
 
+/** With `servedBy`, the session is closed only if that manager instance serves it. */
 const SessionCloseArgs = z.strictObject({ sessionId: SessionId, servedBy: SessionGrant.shape.instanceId.optional() });
 
 export const IssueArgs = z.strictObject({

@@ -45,7 +45,10 @@ export function widening(parent: Handle, child: Handle): string | undefined {
   return child.grants.map((grant) => excessOf(grant, parent.grants)).find((excess) => excess !== undefined);
 }
 
-/** Targets must be equal. `self` is not narrower than `owner` here, because the next holder may have another owner. */
+/**
+ * Describes the first thing that a grant allows and the `outer` grants do not. Targets must be equal: `self` is not
+ * narrower than `owner` here, because the next holder may have another owner.
+ */
 function excessOf(
   { endpoint, instanceId, commands, reads = [] }: HandleGrant,
   outer: readonly HandleGrant[],
@@ -76,7 +79,7 @@ export function effectiveRights(
     for (const command of grant.commands) {
       const declared = registered.get(endpoint)?.find((each) => each.command === command.name);
       const result =
-        declared === undefined ? "no such command is registered" : compile(grant, command, declared, lender);
+        declared === undefined ? "no such command is registered" : lendCommand(grant, command, declared, lender);
       if (typeof result === "string") rights.withheld.push(`${endpoint} ${command.name}: ${result}`);
       else rights.commands.push(result);
     }
@@ -93,7 +96,7 @@ const holds = ({ capabilities }: Lender, needed: string): boolean =>
   capabilities.some((held) => containsCapability(held, needed));
 
 /** Returns the reason if the command cannot be lent. */
-function compile(
+function lendCommand(
   { endpoint, instanceId }: HandleGrant,
   command: HandleCommand,
   declared: Registered,

@@ -36,7 +36,7 @@ export type EndReason = z.infer<typeof EndReason>;
 const frame = <const K extends string, S extends z.ZodRawShape>(k: K, shape: S) =>
   z.object({ k: z.literal(k), ...shape });
 
-/** These have no sequence number and need no room in the window. `ack` is also the heartbeat. */
+/** Control frames have no sequence number and do not count against `window`. `ack` is also the heartbeat. */
 export const ControlFrame = z.discriminatedUnion("k", [
   frame("ack", { consumed: count, sent: count }),
   frame("end", { reason: EndReason }),
@@ -45,8 +45,10 @@ export type ControlFrame = z.infer<typeof ControlFrame>;
 
 const size = z.int().min(TERMINAL_SIZE.min).max(TERMINAL_SIZE.max);
 const Resize = frame("resize", { cols: size, rows: size });
+/** Terminal input or output, as base64 in `b`. */
 const Data = frame("data", { b: z.string().max(32_768) });
 
+/** Sent by the attached client. `ready` starts the agent's output. */
 export const ViewerFrame = z.discriminatedUnion("k", [
   Data,
   Resize,
@@ -55,7 +57,7 @@ export const ViewerFrame = z.discriminatedUnion("k", [
 ]);
 export type ViewerFrame = z.infer<typeof ViewerFrame>;
 
-/** Here `resize` starts a new copy of the screen. */
+/** Sent by the manager. `resize` starts a new copy of the screen, and `drop` reports output that was skipped. */
 export const AgentFrame = z.discriminatedUnion("k", [
   Data,
   Resize,
@@ -67,7 +69,7 @@ export type AgentFrame = z.infer<typeof AgentFrame>;
 
 const DATA_FRAME_BYTES = 16_384;
 
-/** A character may span two frames. */
+/** Splits text into frames by bytes, so a character may span two frames. */
 export function dataFrames(text: string): z.infer<typeof Data>[] {
   const bytes = Buffer.from(text);
   return Array.from({ length: Math.ceil(bytes.length / DATA_FRAME_BYTES) }, (_, index) => ({

@@ -39,7 +39,7 @@ export const ServiceCaller = z.object({ id: z.string(), commands: z.array(z.stri
 /** An actor (`owner.actor`) and the commands that a service's owner lets it call. */
 export type ServiceCaller = z.infer<typeof ServiceCaller>;
 
-/** These are one command, because every agent's JWT needs a permission for each. All are safe to repeat. */
+/** The operations share a command, because each command adds a permission to every agent's JWT. All are idempotent. */
 export const ServiceArgs = z.discriminatedUnion("op", [
   variant("propose", { endpoint, name, clusterDigests, artifacts }),
   variant("status", { instanceId }),
@@ -73,6 +73,7 @@ export const SERVICE_CLUSTER = defineCluster({
   commands: [{ name: "service", ...write, input: ServiceArgs, output: ServiceAnswer }],
 });
 
+/** Steps on a service's instance authority. `stage` freezes the instance's gate, and `activate` opens it. */
 export const AuthorityStep = z.discriminatedUnion("op", [
   variant("check-name", {}),
   variant("stage", { userKey }),
