@@ -1,4 +1,7 @@
-/** Stores trust anchors. Both rows of an anchor are create-only, so a key id never changes meaning or loses a revocation. */
+/**
+ * Stores trust anchors. An anchor's `spec` row (the key) and `status` row (its revocation) are each written once, so a
+ * key id never changes meaning or loses a revocation.
+ */
 import { canonicalJson } from "../protocol/base/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../protocol/base/errors.ts";
 import { USER_NKEY } from "../protocol/base/grammar.ts";
@@ -33,6 +36,7 @@ export async function addAnchor(ledger: LedgerStore, spec: AnchorSpec): Promise<
   throw notExecuted(ErrorCode.AlreadyExists, `the anchor ${spec.keyId} ${problem}`, "add a new key");
 }
 
+/** Uses the length of the validity period instead of its dates, so that a request repeated later still matches. */
 const termsOf = ({ validFrom, validTo, ...terms }: Anchor): string => canonicalJson([terms, validTo - validFrom]);
 
 export async function revokeAnchor(ledger: LedgerStore, keyId: string, revokedAt: number): Promise<Anchor> {

@@ -36,7 +36,7 @@ export const connectionNameOf = (source: string): Principal => ({
   actor: `delegated_${digestHex(digestOf(source)).slice(0, 32)}`,
 });
 
-/** Expired sessions stay listed until their rows are closed. */
+/** Omits expired handles. Expired sessions stay listed until their rows are closed. */
 export async function readDelegations(ledger: Pick<LedgerStore, "read">, list: string): Promise<Delegation[]> {
   return entriesOf(list, (await readRow(ledger, "records", keyOf(list), ListRow))?.value);
 }
@@ -80,6 +80,7 @@ async function update(
   const found = await readRow(ledger, "records", key, ListRow);
   const before = entriesOf(list, found?.value);
   const entries = change(before);
+  // Every change adds or removes entries, so an equal length means that there is nothing to write.
   if (entries.length === before.length) return;
   await (found === undefined
     ? ledger.create("records", key, { entries })

@@ -7,7 +7,7 @@
  * finally the lifecycle's gate by compare-and-set. Only then may the credential be handed out.
  *
  * Invariants
- * 1. The gates are rewritten unchanged, only to detect a concurrent revocation. If it froze a gate first, the rewrite
+ * 1. The gates are rewritten unchanged, only to detect a concurrent revocation. If one froze a gate first, the rewrite
  *    fails and the new credential is revoked here. A later revocation finds the credential's row and revokes it.
  * 2. A credential's lineage never changes. An existing row with a different one is an error.
  */

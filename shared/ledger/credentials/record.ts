@@ -3,8 +3,8 @@
  * compare-and-set, then stores the credential ID in the head. Only then may the credential be handed out.
  *
  * Invariant: no credential escapes a takeover or retirement, which freezes the gate and then revokes every credential
- * that it finds. If the gate was frozen after it was read here, the rewrite fails, and this revokes the new row and
- * throws. If it is frozen after the rewrite, the new row is already there to be found.
+ * that it finds. If the gate is frozen between the read and the rewrite, the rewrite fails, and the new row is revoked
+ * here. If the gate is frozen after the rewrite, the new row is already there to be found.
  */
 import { isConflict, retryOnConflict } from "../../broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
@@ -37,8 +37,9 @@ async function recordOnce(store: LedgerStore, entry: CredentialEntry, wrote: { r
   const { uid: lifecycleUid, credentialId } = entry;
   const gateKey = ledgerKey.gate(lifecycleUid);
   const rowKey = ledgerKey.cred(lifecycleUid, credentialId);
+  // `readReservation` is only a check: it throws if the UID is reserved for a service.
   const [gate] = await Promise.all([readGate(store, lifecycleUid), readReservation(store, lifecycleUid)]);
-  // Read these after the gate. If a takeover or retirement then changes them, the gate rewrite below fails.
+  // Read the row and head after the gate. If a takeover or retirement then changes them, the gate rewrite below fails.
   const [found, head] = await Promise.all([
     readRow(store, "auth", rowKey, CredentialRow),
     readHead(store, entry.principal),

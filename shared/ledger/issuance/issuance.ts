@@ -153,7 +153,7 @@ async function markActive(store: LedgerStore, { ref, credential }: IssueRequest)
 
 /**
  * Checks that a source is valid, then writes its gate or attempt back unchanged: the compare-and-set fails if it was
- * revoked in between. The holder's own lifecycle and any handles are left to `recordDerivedCredential`.
+ * revoked in between. `recordDerivedCredential` does the same for the holder's own lifecycle and for handles.
  */
 async function fenceSource(store: LedgerStore, source: Source, { uid }: IssuedRef): Promise<void> {
   if (source.kind === "lifecycle" && source.uid !== uid) {
@@ -203,10 +203,10 @@ export async function renew(
   store: LedgerStore,
   { ref: currentRef, next, ...request }: IssueRequest & { readonly next: string },
 ): Promise<IssuedRef> {
-  const same = { ...request, ref: currentRef };
+  const unchanged = { ...request, ref: currentRef };
   const before = await readEvidence(store, currentRef);
-  if (before !== undefined && evidenceDigest(before.value) === evidenceDigest(await buildEvidence(store, same))) {
-    await issue(store, same);
+  if (before !== undefined && evidenceDigest(before.value) === evidenceDigest(await buildEvidence(store, unchanged))) {
+    await issue(store, unchanged);
     return currentRef;
   }
   const ref = { ...currentRef, generation: next };

@@ -116,8 +116,8 @@ async function claimHead(
 }
 
 function activationFailed(who: Principal, gate: GateRow | undefined): CotalError {
-  const isLost = gate?.state === "retired" && gate.op.kind === "activation";
-  return isLost ? aliasTaken(who) : gateClosedError(who, gate);
+  const lostRaceForAlias = gate?.state === "retired" && gate.op.kind === "activation";
+  return lostRaceForAlias ? aliasTaken(who) : gateClosedError(who, gate);
 }
 
 function conflict(message: string, next?: string): CotalError {

@@ -16,7 +16,7 @@ import { readReservation } from "./reservation.ts";
 import { rootCredentialId } from "../credentials/root.ts";
 import { type LedgerStore, readRow } from "../store.ts";
 
-/** The operation ID under which a restore activates a lifecycle, chosen so that sign-in or `adoptRestored` finds it. */
+/** The operation ID under which a restore activates a lifecycle. Sign-in or `adoptRestored` later uses the same ID. */
 export function restoredOp(auth: "static" | "user", uid: string): string {
   return auth === "user" ? `enrol-${uid}` : `restored-${uid}`;
 }

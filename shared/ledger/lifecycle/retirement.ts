@@ -30,7 +30,7 @@ import { type LedgerStore, createOrRead } from "../store.ts";
 export type StartedRetirement = {
   readonly uid: string;
   readonly opId: string;
-  /** IDs of the revoked credentials. */
+  /** IDs of the revoked credentials. In a static space they are NATS user nkeys. */
   readonly users: readonly string[];
   /** Holders of authority issued from this lifecycle (§13.15). They must be disconnected too. */
   readonly others: readonly Principal[];

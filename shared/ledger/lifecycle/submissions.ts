@@ -35,6 +35,7 @@ export async function admitSubmission(
 ): Promise<number | undefined> {
   const mappingRevision = await activeHeadRevision(ledger, target, target.lifecycleUid);
   if (mappingRevision === undefined) return undefined;
+  // `epf` means that the decision is stored in the endpoint facts stream.
   const row = { v: 1, state: "provisional", decision: "epf", opId: ref.id, fingerprint, sourceSeq, route } as const;
   await createOrRead(ledger, "records", keyOf(ref, target), ObligationRow, { ...row, mappingRevision });
   // Read the head again: a retirement that began before the row was written may have missed the row.

@@ -50,12 +50,12 @@ export async function takeOver(
   if (beforeFreeze.kind === "move") {
     const frozen = await moveGate(store, uid, { to: "frozen", op });
     if (frozen.kind === "refused") throw gateHeld(principal, describeGate(frozen.now?.value));
-    const now = await readHead(store, principal);
-    const afterFreeze = stepHead(now?.value, step);
+    const headAfterFreeze = await readHead(store, principal);
+    const afterFreeze = stepHead(headAfterFreeze?.value, step);
     if (afterFreeze.kind === "refused") {
       // Another operation ended this epoch before the freeze, so only the freeze needs undoing.
       await moveGate(store, uid, { to: "open", op });
-      requireHeadTransition({ kind: "refused", now }, principal);
+      requireHeadTransition({ kind: "refused", now: headAfterFreeze }, principal);
     }
     if (afterFreeze.kind === "move") {
       await barrier(await revokeFamily(store, uid));

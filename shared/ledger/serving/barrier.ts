@@ -14,7 +14,7 @@ import type { EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.
 
 export type BarrierDeps = {
   readonly evictAndVerify: (who: Principal) => Promise<PrincipalConnections>;
-  /** Whether the process with this credential reported that it has stopped. Its key existed only in its memory. */
+  /** Whether this credential's process reported a stop. If so, nobody can use the key, which was only in its memory. */
   readonly hasStopped?: (credential: EndpointCredentialRow) => Promise<boolean>;
   /** Epoch milliseconds. */
   readonly now: () => number;
@@ -35,7 +35,7 @@ export function expiryBarrier({ evictAndVerify, hasStopped, now }: BarrierDeps):
       });
     }
     const expiresAt = Math.max(0, ...revoked.map((row) => directExpiry(row, login) * 1000)) + CLOCK_SKEW_MS;
-    // Earlier epochs passed this barrier before the latest one began.
+    // Only the latest epoch's process can still be running: earlier ones passed this barrier before it began.
     const latest = revoked.toSorted((a, b) => a.processEpoch - b.processEpoch).at(-1);
     if (latest !== undefined && expiresAt > now() && (await hasStopped?.(latest)) !== true) {
       throw new CotalError(

@@ -33,6 +33,7 @@ export const readLogin = (ledger: LedgerStore, instanceId: string) =>
 /** Throws `expired` unless the key started the instance's current epoch. */
 export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   await retryOnConflict(MAX_ATTEMPTS, () => writeRows(ledger, login, admission));
+  // An instance that needs no host is listed as its own, and has no host gate to check.
   if (login.host.uid === login.instanceId) return;
   const gate = (await readGate(ledger, login.host.uid))?.value;
   if (gate?.state !== "open") throw gateClosedError(login.host, gate);
@@ -41,7 +42,7 @@ export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, adm
 async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   const { endpoint, instanceId, userKey, host } = login;
   const indexKey = loginKey.hosted(host.uid, instanceId);
-  // Read this before the gate, so that the compare-and-set cannot overwrite a successor's row.
+  // Read the login before the gate, so that the compare-and-set cannot overwrite a successor's row.
   const found = await readLogin(ledger, instanceId);
   const [gate, credential, head, index] = await Promise.all([
     readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),

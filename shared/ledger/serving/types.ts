@@ -33,7 +33,7 @@ export type BeginRequest = {
   readonly userKey: string;
   /** The instance to take over. Omit it to create a new one. */
   readonly instanceId?: string | undefined;
-  /** Must match the gate's, so that no family can take over another's instance. */
+  /** The kind of instance authority. It must match the gate's, so that no kind can take over another's instance. */
   readonly family?: AuthorityFamily;
 };
 
