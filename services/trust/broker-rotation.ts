@@ -25,6 +25,7 @@ import { type ServerFacts, assertServers, connectSystem, pushAccount } from "./s
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
+/** Generates the two new keys, and adds them to the operator and system JWTs. */
 export async function beginBrokerRotation(state: string): Promise<object> {
   const { operatorKey, systemSigner } = trustPaths(state);
   await existingTrust(state);
@@ -50,7 +51,7 @@ export async function finishBrokerRotation(state: string, server: string): Promi
   return { kind: "broker-rotation-finished", keys: next === undefined ? 0 : 2 };
 }
 
-/** What the operator must do next, if a rotation is incomplete. */
+/** The next step of an incomplete rotation: restart the broker to load the trusted keys, or finish the rotation. */
 export function pendingRotationStep(
   trust: BrokerTrust,
   servers: readonly ServerFacts[],
@@ -58,6 +59,7 @@ export function pendingRotationStep(
   const wanted = trustedKeys(trust.operatorJwt);
   const isCurrent = (keys: readonly string[]): boolean => isDeepStrictEqual(keys, wanted);
   if (!servers.every(({ operatorKeys }) => operatorKeys.some(isCurrent))) return "restart";
+  // Two trusted keys mean that the old one has not been withdrawn yet.
   return wanted.length > 1 ? "finish" : undefined;
 }
 

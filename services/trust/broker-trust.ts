@@ -36,10 +36,10 @@ export async function ensureBrokerTrust(state: string): Promise<BrokerTrust> {
   const operator = readOrCreateKey(paths.operatorKey, "operator");
   const system = readOrCreateKey(paths.systemKey, "account");
   const systemSigner = readOrCreateKey(paths.systemSigner, "account");
-  const first = await operatorJwt(operator, system.publicKey);
-  const stored = readOrCreateFile(paths.operatorJwt, () => first, trusting(operator));
+  const initialJwt = await operatorJwt(operator, system.publicKey);
+  const stored = readOrCreateFile(paths.operatorJwt, () => initialJwt, trusting(operator));
   const trusted = trustedKeys(stored);
-  // Update this JWT first, while the stored operator JWT still trusts the key that signed the previous one.
+  // Update the system JWT first, while the stored operator JWT still trusts the key that signed the previous one.
   const currentSystemJwt = updateJwt(
     paths.systemJwt,
     await systemJwt(operator, system, systemSigner, ...upcomingKey(paths.systemSigner, "account")),

@@ -4,6 +4,7 @@
  *
  * ```
  * init             --host H --port N [--monitor N] [--open]   create the operator and the broker's configuration
+ *                  [--unlimited-consumers]
  * space            --space S --server URL [--auth M]          create or update accounts, keys and credentials
  *                  [--disk-bytes N] [--connections N]
  * renew                                                       replace every credential file that is due
@@ -177,6 +178,7 @@ type SpaceUpdate = {
   /** Path of the state directory. */
   readonly state: string;
   readonly name: string;
+  /** Signs the space's accounts and sends them to the broker. */
   readonly push: () => Promise<void>;
 };
 
@@ -254,13 +256,13 @@ async function revoke(options: Options): Promise<object> {
   try {
     await pushSpace(stateDir, name, connection);
     const deadline = Date.now() + EVICTION_WAIT_MS;
-    let live = await connectedUsers(connection, users);
-    while (live > 0 && Date.now() < deadline) {
+    let stillConnected = await connectedUsers(connection, users);
+    while (stillConnected > 0 && Date.now() < deadline) {
       await new Promise((resolve) => setTimeout(resolve, 250));
-      live = await connectedUsers(connection, users);
+      stillConnected = await connectedUsers(connection, users);
     }
-    if (live > 0) {
-      throw new CotalError(ErrorCode.FailedPrecondition, `${live} revoked connections are still open`, {
+    if (stillConnected > 0) {
+      throw new CotalError(ErrorCode.FailedPrecondition, `${stillConnected} revoked connections are still open`, {
         next: "run the command again; if they stay open, restart the broker",
       });
     }

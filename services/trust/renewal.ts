@@ -1,6 +1,6 @@
 /**
  * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
- * each `requester.creds`. Their users read them at every connect. Renewal needs neither the broker nor the operator key.
+ * each `requester.creds`. The files are reread at every connect. Renewal needs neither the broker nor the operator key.
  */
 import { trustPaths, readTrustFile } from "../../shared/trust/folder.ts";
 import { keyFromSeed } from "../../shared/trust/keys.ts";

@@ -9,7 +9,7 @@ import { type SpaceTrust, activeRevocations, ensureSpaceTrust } from "./space-tr
 
 export type SignedAccount = { readonly account: string; readonly jwt: string };
 
-/** Returns them in the order in which to send them: the front account imports from the store. */
+/** Returns the JWTs in the order to send them. The store comes first, because the front account imports from it. */
 export async function signSpaceAccounts(
   stateDir: string,
   space: string,

@@ -2,7 +2,7 @@
  * The trust program's system-account requests: update an account, read server limits and count connections.
  *
  * Invariants
- * 1. An update succeeds only if the broker then returns exactly that JWT. Its resolver was observed to let a
+ * 1. An update succeeds only if the broker then returns exactly that JWT. The broker's resolver was observed to let a
  *    self-signed JWT overwrite a valid one.
  * 2. Every server must meet the required limits.
  * 3. A missing or truncated reply never proves that a user is disconnected.
@@ -19,12 +19,12 @@ import { listBrokerServers } from "../../shared/broker/cluster/servers.ts";
 import type { Credential } from "../../shared/trust/creds.ts";
 import { trustedKeys } from "./broker-trust.ts";
 
-/** Enough to wait for a broker that is starting at the same time. */
+/** Enough connection attempts to wait for a broker that is starting at the same time. */
 const STARTING_ATTEMPTS = 5;
 /** How long to wait for a cluster to form, or for an account to propagate. */
 const CLUSTER_WAIT_MS = 10_000;
 const POLL_MS = 250;
-/** For read-only commands, which should fail quickly. */
+/** Connection attempts for read-only commands, which should fail quickly. */
 export const READ_ONLY_ATTEMPTS = 2;
 
 export function connectSystem(
@@ -194,7 +194,7 @@ const Connz = z.looseObject({
 export async function connectedUsers(connection: Connection, users: readonly string[]): Promise<number> {
   const { servers, gap } = await listBrokerServers(createGather(connection));
   if (gap !== undefined) throw unconfirmed(gap);
-  const silent = new Set(servers.map(({ id }) => id));
+  const unanswered = new Set(servers.map(({ id }) => id));
   const wanted = new Set(users);
   const body = JSON.stringify({ auth: true, limit: 65_536 });
   const options = { strategy: "count", maxMessages: servers.length, maxWait: 3000 } as const;
@@ -202,12 +202,12 @@ export async function connectedUsers(connection: Connection, users: readonly str
   for await (const answer of await connection.nc.requestMany(sys.ping("CONNZ"), body, options)) {
     const { server, data } = Connz.parse(answer.json());
     if (data.total > data.connections.length) throw unconfirmed("a server did not list all of its connections");
-    silent.delete(server.id);
+    unanswered.delete(server.id);
     for (const live of data.connections) {
       if (wanted.has(live.nkey ?? "") || wanted.has(live.authorized_user ?? "")) found += 1;
     }
   }
-  if (silent.size > 0) throw unconfirmed("a server did not list its connections");
+  if (unanswered.size > 0) throw unconfirmed("a server did not list its connections");
   return found;
 }
 

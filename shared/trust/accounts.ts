@@ -69,7 +69,7 @@ const UNLIMITED = {
 /** NATS revokes a key's JWTs issued up to a given time. This one, the end of the year 9999, covers them all. */
 const REVOKE_ALL_BEFORE = 253_402_300_799;
 
-/** Per stream. Each actor needs one, and nats-server 2.15 allows only 1,000 in an account that states no limit. */
+/** Each actor needs a consumer per inbox stream. Without a stated limit, nats-server 2.15 allows 1,000 per stream. */
 const MAX_CONSUMERS = 1_000_000;
 const NO_JETSTREAM = { mem_storage: 0, disk_storage: 0, streams: 0, consumer: 0 } as const;
 
@@ -78,8 +78,8 @@ export function operatorJwt(operator: SigningKey, system: string): Promise<strin
 }
 
 /**
- * An operator that only `signers` can act for. Strict signing key usage also stops every account's identity key from
- * signing users, which retires those keys without changing the accounts' IDs.
+ * An operator JWT that only `signers` can act for. Strict signing key usage also stops every account's identity key
+ * from signing users, which retires those keys without changing the accounts' IDs.
  */
 export function strictOperatorJwt(signers: readonly string[], system: string): Promise<string> {
   const claims = { system_account: system, signing_keys: [...signers], strict_signing_key_usage: true };

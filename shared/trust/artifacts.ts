@@ -44,20 +44,20 @@ export function verifyArtifact(
 ): Anchor {
   const { what, space, keyId, role, names, at = Date.now() / 1000 } = check;
   const { sig, ...body } = artifact;
-  const key = `the key ${keyId}, which signed ${what},`;
+  const signer = `the key ${keyId}, which signed ${what},`;
   if (body.space !== space) throw artifactRefused("foreign-space", `${what} is for space ${body.space}, not ${space}`);
-  if (anchor?.keyId !== keyId) throw artifactRefused("unknown-key", `${key} is not a trust anchor of this space`);
+  if (anchor?.keyId !== keyId) throw artifactRefused("unknown-key", `${signer} is not a trust anchor of this space`);
   const signature = fromBase64url(sig);
   if (signature === undefined || !verifyNative(anchor.publicKey, Buffer.from(canonicalJson(body)), signature)) {
     throw artifactRefused("forged", `${what} does not match its signature`);
   }
-  if (anchor.revokedAt !== undefined) throw artifactRefused("revoked", `${key} is revoked`);
+  if (anchor.revokedAt !== undefined) throw artifactRefused("revoked", `${signer} is revoked`);
   if (at + CLOCK_TOLERANCE_SECONDS < anchor.validFrom)
-    throw artifactRefused("not-yet-valid", `${key} is not valid yet`);
-  if (at >= anchor.validTo) throw artifactRefused("expired", `${key} has expired`);
+    throw artifactRefused("not-yet-valid", `${signer} is not valid yet`);
+  if (at >= anchor.validTo) throw artifactRefused("expired", `${signer} has expired`);
   if (!anchor.roles.includes(role) || !anchor.scope[role]?.length)
-    throw artifactRefused("out-of-scope", `${key} may not sign ${role}`);
+    throw artifactRefused("out-of-scope", `${signer} may not sign ${role}`);
   const outside = names.find((name) => !scopeCovers(anchor, role, name));
-  if (outside !== undefined) throw artifactRefused("out-of-scope", `${key} may not sign ${role} for ${outside}`);
+  if (outside !== undefined) throw artifactRefused("out-of-scope", `${signer} may not sign ${role} for ${outside}`);
   return anchor;
 }

@@ -6,7 +6,7 @@ import type { ServeScope } from "../grants/daemon-profiles.ts";
 import type { BuiltProfile, ScopeOf } from "../grants/matrix.ts";
 import type { AuthMode } from "../protocol/chat/space-settings.ts";
 
-/** A profile that needs at most an instance ID and an epoch. */
+/** A profile whose permission template can be filled in from a `ServeScope`, which identifies one daemon instance. */
 export type InstanceProfile = { [Name in BuiltProfile]: ServeScope extends ScopeOf<Name> ? Name : never }[BuiltProfile];
 
 export type DaemonSpec = {
@@ -73,7 +73,7 @@ const TABLE = {
   },
 } as const satisfies Record<string, DaemonSpec>;
 
-/** Also names the daemon's folder in `services/`, its actor, its key folder and its metrics. */
+/** A daemon's name is also that of its folder in `services/`, its actor, its key folder and its metrics. */
 export type DaemonName = keyof typeof TABLE;
 
 export const DAEMONS: Readonly<Record<DaemonName, DaemonSpec>> = TABLE;

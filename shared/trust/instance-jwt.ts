@@ -1,6 +1,6 @@
 /**
  * The JWTs of an instance of a user-defined endpoint. In a space with sign-in the instance holds only a sentinel that
- * identifies it, and the auth callout mints its permissions at every connect. In a static space it holds those directly.
+ * identifies it, and the auth callout mints its permissions at every connect. In a static space its JWT lists them.
  */
 import { Account } from "../grants/row.ts";
 import { dotForm } from "../protocol/base/principals.ts";
@@ -11,7 +11,7 @@ import { type MintRequest, mintUser } from "./jwt.ts";
 import type { SigningKey } from "./keys.ts";
 import { type SentinelRequest, sentinelUser } from "./sentinel.ts";
 
-/** Three routes on two rails (§13.2). */
+/** The routes `one`, `all` and `inst`, each under the subject prefixes `ep` and `ep.v1` (§13.2). */
 const SUBSCRIPTIONS_PER_COMMAND = 6;
 
 type Issuer = {

@@ -15,7 +15,7 @@ export type KeyKind = "operator" | "account" | "user";
 
 const CREATE = { operator: createOperator, account: createAccount, user: createUser } as const;
 
-/** DER prefix of a PKCS#8 Ed25519 private key. The 32 raw bytes follow. */
+/** DER prefixes of an Ed25519 private key (PKCS#8) and public key (SPKI). The 32 raw bytes follow. */
 const PKCS8_PREFIX = Buffer.from("302e020100300506032b657004220420", "hex");
 const SPKI_PREFIX = Buffer.from("302a300506032b6570032100", "hex");
 
@@ -126,7 +126,7 @@ export function verifyNative(publicKey: string, data: Uint8Array, signature: Uin
 
 function base32(text: string): Buffer {
   const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-  const out: number[] = [];
+  const bytes: number[] = [];
   let bits = 0;
   let buffer = 0;
   for (const character of text) {
@@ -134,8 +134,8 @@ function base32(text: string): Buffer {
     bits += 5;
     if (bits >= 8) {
       bits -= 8;
-      out.push((buffer >> bits) & 0xff);
+      bytes.push((buffer >> bits) & 0xff);
     }
   }
-  return Buffer.from(out);
+  return Buffer.from(bytes);
 }

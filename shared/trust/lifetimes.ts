@@ -25,5 +25,5 @@ export function limitLifetime(seconds: number): number {
 export const renewalInterval = (ms: number): number =>
   Math.min(ms, Math.floor((limitLifetime(Infinity) * 1000) / CHECKS_PER_LIFETIME));
 
-/** True if so little of a credential file's lifetime remains that its renewal must have failed. */
+/** True if a credential file's renewal must have failed: less than a week, or a quarter of a shorter limit, remains. */
 export const isRenewalOverdue = (secondsLeft: number): boolean => secondsLeft < limitLifetime(28 * 86_400) / 4;

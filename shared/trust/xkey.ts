@@ -56,8 +56,8 @@ export function curveKeyFromSeed(text: string): CurveKey {
 function wrap(seed: string): CurveKey {
   const publicKey = fromCurveSeed(Buffer.from(seed)).getPublicKey();
   const secret = rawSeed(seed);
-  const shared = new LRUCache<string, Uint8Array>({ max: MAX_PEERS });
-  const sharedWith = (peer: string): Uint8Array => shared.get(peer) ?? nacl.box.before(rawPublicKey(peer), secret);
+  const sharedKeys = new LRUCache<string, Uint8Array>({ max: MAX_PEERS });
+  const sharedWith = (peer: string): Uint8Array => sharedKeys.get(peer) ?? nacl.box.before(rawPublicKey(peer), secret);
   return {
     publicKey,
     seedText: () => seed,
@@ -67,13 +67,13 @@ function wrap(seed: string): CurveKey {
       const key = sharedWith(sender);
       const plain = nacl.box.open.after(sealed.subarray(HEAD_BYTES), sealed.subarray(VERSION.length, HEAD_BYTES), key);
       if (plain === null) return undefined;
-      shared.set(sender, key);
+      sharedKeys.set(sender, key);
       return plain;
     },
     seal: (recipient, plain) => {
       if (!isPublicKey(CURVE_NKEY, recipient)) throw badRequest("the recipient is not a public curve key");
       const key = sharedWith(recipient);
-      shared.set(recipient, key);
+      sharedKeys.set(recipient, key);
       const nonce = randomBytes(NONCE_BYTES);
       return Buffer.concat([VERSION, nonce, nacl.box.after(plain, nonce, key)]);
     },
