@@ -41,7 +41,7 @@ export function parseUserJson(text: string, source: string, syntaxHint = "correc
   return value;
 }
 
-/** V8 omits the position from some syntax errors, so this searches for the longest prefix that only ends too early. */
+/** V8 omits the position from some syntax errors, so find the longest prefix that could still begin valid JSON. */
 function errorOffset(text: string): number {
   let [low, high] = [0, text.length];
   while (low < high) {

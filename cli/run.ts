@@ -82,6 +82,7 @@ function requestedName(program: Command, args: readonly string[]): string | unde
   for (const arg of args) {
     if (isValue) isValue = false;
     else if (arg === "--help" || arg === "-h") return undefined;
+    // In Commander, `required` means that the option takes a value.
     else if (arg.startsWith("-")) isValue = program.options.some(({ long, required }) => required && long === arg);
     else if (arg !== "help") return arg;
   }

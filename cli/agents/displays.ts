@@ -22,6 +22,7 @@ export const REASONS: Readonly<Record<DetachReason, string>> = {
 const { stdin, stdout } = process;
 /** Ctrl-], also in the kitty and xterm key encodings that an agent may have switched on. */
 const DETACH_KEYS = ["\x1d", "\x1b[93;5u", "\x1b[27;5;93~"];
+const CTRL_C = "\x03";
 /**
  * Undoes what an agent may have set: the alternate screen, mouse and focus reports, bracketed paste, key encodings,
  * scroll margins, colours and a hidden cursor.
@@ -29,6 +30,7 @@ const DETACH_KEYS = ["\x1d", "\x1b[93;5u", "\x1b[27;5;93~"];
 const RESET_MODES =
   "\x1b[?1049l\x1b[?1;1000;1002;1003;1004;1006;2004;2026l\x1b>\x1b[<u\x1b[>4m\x1b[r\x1b[0m\x1b[?7;25h";
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+/** Moves the cursor to row 999, which the terminal limits to its last row. */
 const LAST_ROW = "\x1b[999H";
 
 function noticeOf(event: AttachEvent): string | undefined {
@@ -46,6 +48,7 @@ function trySend(send: () => void, show: Display["show"]): void {
   }
 }
 
+/** For a terminal agent: passes its screen output and the user's keystrokes through unchanged. */
 export function screenDisplay(attachment: Attachment, out: Output, readOnly: boolean): Display {
   const isScreen = stdout.isTTY && !out.json;
   const show: Display["show"] = async (event) => {
@@ -54,14 +57,16 @@ export function screenDisplay(attachment: Attachment, out: Output, readOnly: boo
     if (out.json) await out.write({ kind, ...fields }, "");
     else if (event.type === "output") await new Promise((resolve) => stdout.write(event.data, resolve));
     else if (notice !== undefined && isScreen)
+      // Save the cursor, write the notice on the last row in reverse video, and restore the cursor.
       stdout.write(`\x1b7${LAST_ROW}\x1b[0;7m\x1b[2K${notice.slice(0, stdout.columns - 1)}\x1b8`);
     else if (notice !== undefined) out.note(notice);
+    // A `screen` event announces a full redraw.
     else if (isScreen) stdout.write(RESET_MODES + CLEAR_SCREEN);
     // Writes to a terminal block, so a backlog of them would otherwise delay the detach key.
     await yieldToInput();
   };
   const onInput = (data: string): void => {
-    const keys = readOnly ? [...DETACH_KEYS, "\x03"] : DETACH_KEYS;
+    const keys = readOnly ? [...DETACH_KEYS, CTRL_C] : DETACH_KEYS;
     const detachKey = keys.find((key) => data.includes(key));
     const typed = detachKey === undefined ? data : data.slice(0, data.indexOf(detachKey));
     if (!readOnly && typed !== "") trySend(() => attachment.write(typed), show);
@@ -94,7 +99,7 @@ function keepLineFeeds(): void {
   spawnSync("stty", ["-onlcr"], { stdio: ["inherit", "ignore", "ignore"] });
 }
 
-/** Each line of input is a prompt. When piped input ends, the transcript continues. */
+/** Prints the transcript, even after piped input has ended. Sends each line of input to the agent as a prompt. */
 export function transcriptDisplay(attachment: Attachment, out: Output, readOnly: boolean): Display {
   const terminal = stdin.isTTY && stdout.isTTY && !out.json;
   const lines = createInterface({

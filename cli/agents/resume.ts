@@ -14,10 +14,10 @@ import { plural } from "../output/text.ts";
 import type { Invocation } from "../program.ts";
 import { agentSessionOptions } from "./connect.ts";
 
-/** The most that `logs` returns. */
+/** The maximum number of entries that the manager's `logs` command returns. */
 const MAX_ENTRIES = 10_000;
 
-/** `on` defaults to the agent's own manager. Returns the arguments to add to the spawn. */
+/** `on` names the receiving manager, by default the one that runs `agent`. Returns arguments to add to the spawn. */
 export async function sendTranscript(
   invocation: Invocation<object>,
   agent: string,
@@ -39,6 +39,7 @@ export async function sendTranscript(
 }
 
 async function instanceIdOf({ call }: Session, manager: string): Promise<string> {
+  // An instance id has the same form as a lifecycle UID. Anything else is a remote manager's name.
   if (LIFECYCLE_UID.test(manager)) return manager;
   addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
   const { managers } = RemoteListAnswer.parse((await call(EndpointName.Manager, "remote-list", {})).data);

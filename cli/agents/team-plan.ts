@@ -24,7 +24,7 @@ export function teamLabel(file: string): string {
   return join(realpathSync(dirname(file)), basename(file)).slice(-MAX_LABEL_LENGTH);
 }
 
-/** On this machine, an agent works in the team file's folder, wherever the space was started. */
+/** Resolves the persona's working directory against the team file's folder, not against the manager's workspace. */
 export function inTeamFolder(persona: Persona, file: string): Persona {
   return { ...persona, cwd: resolve(realpathSync(dirname(file)), persona.cwd ?? ".") };
 }

@@ -3,7 +3,7 @@
  * name in an open space.
  *
  * Invariants
- * 1. `--as` mints a credential on first use and renews it before expiry. Both need the operator's credential.
+ * 1. `--as` mints a credential on first use and renews it before expiry, using the operator's credential.
  * 2. In an open space the lifecycle UID is generated once and stored, so that the inbox outlives the command.
  */
 import { existsSync, readFileSync } from "node:fs";
@@ -52,8 +52,9 @@ export async function memberCredentials(target: Target, options: CommonOptions, 
 }
 
 /**
- * Returns credentials for an administrative command: `--creds` or `--as` if given, otherwise the operator's. If those
- * are missing too and `view` is set, uses the signed-in user with that view. `{}` requests ordinary permissions.
+ * Returns credentials for an administrative command: `--creds` or `--as` if given, otherwise the operator's. If the
+ * operator's are missing and `view` is set, falls back to the signed-in user with that view. Passing `{}` allows this
+ * fallback with the user's ordinary permissions.
  */
 export async function adminCredentials(
   target: Target,

@@ -53,6 +53,7 @@ export async function mintInto(rail: Rail, target: Target, file: string, request
 /** Replaces the JWT in `file`, whose content is `text`. Reusing the key preserves the actor's lifecycle. */
 export async function renewInto(rail: Rail, target: Target, file: string, text: string): Promise<MintedFile> {
   const { view } = parseCreds(text);
+  // An nkey user seed is `SU` and 56 base32 characters.
   const seed = /\bSU[A-Z2-7]{56}\b/.exec(text)?.[0] ?? "";
   const key = keyFromSeed(seed);
   const identity = {
@@ -103,8 +104,8 @@ function pendingKeyPath({ state, space }: Target, file: string): string {
 }
 
 /**
- * Creates a 0600 file atomically. Outside the state directory it fails if the file has appeared in the meantime, and
- * the temporary name is deterministic so that a retry cleans up after a crash.
+ * Creates a 0600 file atomically. For a path outside the state directory, uses a hard link, which fails instead of
+ * overwriting a file that has appeared meanwhile. The temporary name is fixed, so that a retry cleans up after a crash.
  */
 function createCredsFile(target: Target, file: string, text: string): void {
   if (isInAgentsFolder(target, file)) return writePrivate(file, text);

@@ -46,7 +46,7 @@ export function isUserSpace(location: LoginLocation): boolean {
   return isOwnSpace(location) || hasLogin(location);
 }
 
-/** Whether the space uses sign-in and is hosted from this state directory. */
+/** Whether the space uses sign-in and is hosted from this state directory, which then contains its sentinel JWT. */
 export function isOwnSpace({ state, space }: LoginLocation): boolean {
   return existsSync(trustPaths(state).sentinel(space));
 }

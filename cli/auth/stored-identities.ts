@@ -1,4 +1,4 @@
-/** The identities stored for `--as`. They resolve the names of offline actors, which are not in the roster. */
+/** Reads the identities stored for `--as`, to resolve the names of offline actors, which are not in the roster. */
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";

@@ -10,7 +10,10 @@ type TokenSource = { readonly idToken: string; readonly tokenFile?: string | und
 
 const MAX_BYTES = 64 * 1024;
 
-/** Returns the token, and the path if it can be read again. Links are not followed, because rotation replaces them. */
+/**
+ * Returns the token, and the file's path unless it is a stream that can be read only once. Symbolic links in the path
+ * are left unresolved, because rotation points them at a new file.
+ */
 export async function openTokenFile(file: string): Promise<TokenSource> {
   const idToken = (file === "-" ? await readStdinText(MAX_BYTES) : readTextFile(file, MAX_BYTES)).trim();
   if (!CompactToken.safeParse(idToken).success) {

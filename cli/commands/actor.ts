@@ -98,7 +98,7 @@ async function grantActor(invocation: Invocation<GrantOptions>, who = ""): Promi
   const name = options.name === undefined ? undefined : argument(() => checkName(options.name ?? ""));
   const { role, ...permissions } = parsePermissions(out, options);
   argument(() => grantedCapabilities(permissions.capabilities ?? []));
-  const { actor, narrowing } = await callAuth(invocation, who, AuthCommand.ActorGrant, ActorAnswer, (actorId) => ({
+  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorGrant, ActorAnswer, (actorId) => ({
     ...actorId,
     ...permissions,
     ...(role === undefined || role === null ? {} : { role }),
@@ -140,7 +140,7 @@ async function narrowActor(invocation: Invocation<PermissionOptions>, who = ""):
       next: "list the permissions to keep with --subscribe, --publish, --role or --capability",
     });
   }
-  const { actor, narrowing } = await callAuth(invocation, who, AuthCommand.ActorNarrow, ActorAnswer, (actorId) => ({
+  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorNarrow, ActorAnswer, (actorId) => ({
     ...actorId,
     ...permissions,
   }));
@@ -148,7 +148,7 @@ async function narrowActor(invocation: Invocation<PermissionOptions>, who = ""):
   warnIncompleteNarrowing(invocation.out, narrowing);
 }
 
-/** Warns if inbox copies or open connections still reflect the permissions that were just removed. */
+/** Warns if copies of posts in the inbox or open connections still reflect the permissions that were just removed. */
 function warnIncompleteNarrowing(out: Output, narrowing: NarrowingProgress | undefined): void {
   if (narrowing === undefined) return;
   const { copies, connections } = narrowing;
@@ -174,6 +174,7 @@ async function revokeActor(invocation: Invocation<object>, who = ""): Promise<Ex
       `Revoked ${oneLine(who)}. It can no longer connect.`,
     );
     if (copies === "pending") warnPendingCopies(out);
+    // `remains` says why the retirement that follows a revocation did not finish.
     if (remains === undefined) return Exit.Done;
     out.notice(
       { kind: "notice", about: "remains", principal: id, connections: connections?.state },
@@ -251,14 +252,14 @@ async function withActor<T>(
 }
 
 /** Sends the auth service one command about an actor. */
-async function callAuth<S extends z.ZodType>(
+async function callAuthOnce<S extends z.ZodType>(
   invocation: Invocation<object>,
   who: string,
   command: AuthCommand,
   replySchema: S,
   args: (who: Principal) => object,
 ): Promise<z.infer<S>> {
-  return withActor(invocation, who, (actorId, request) => request(command, args(actorId), replySchema));
+  return withActor(invocation, who, (actorId, callAuth) => callAuth(command, args(actorId), replySchema));
 }
 
 /** Parses `OWNER.ACTOR`, or returns the bare name of one of the user's own actors. */

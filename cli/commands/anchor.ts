@@ -109,7 +109,7 @@ async function add({ options, out, target }: Invocation<AddOptions>): Promise<vo
   );
 }
 
-/** Returns the public key. */
+/** Creates the private key file if it is missing, and returns the public key. */
 function readOrCreateKey(file: string | undefined): string {
   if (file === undefined) throw new UsageError("no key was given", { next: "pass --key FILE or --public-key NKEY" });
   if (!existsSync(file))

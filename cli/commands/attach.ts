@@ -14,6 +14,7 @@ type Options = { readonly readOnly: boolean };
 type End = Extract<AttachEvent, { type: "end" }>;
 
 const STOP_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+/** The longest that detaching waits for the session to close. */
 const CLOSE_MS = 300;
 
 export function registerAttach(program: Command): void {
@@ -41,6 +42,7 @@ async function run(invocation: Invocation<Options>, name = ""): Promise<void> {
     out.note(`Attached to ${attachment.agent.name}. Press ${process.stdin.isTTY ? "Ctrl-]" : "Ctrl-C"} to detach.`);
     const { reason, message } = await show(attachment, open(attachment, out, options.readOnly));
     if (failure !== undefined) throw failure;
+    // `message` is set when an attempt to attach again has failed.
     if (message !== undefined && reason !== "target-despawn") {
       throw new CotalError(ErrorCode.Unavailable, `${REASONS[reason]}, and attaching again failed: ${message}`, {
         next: "check cotal status and cotal ps",

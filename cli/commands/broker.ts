@@ -57,7 +57,7 @@ function parseVersion(text: string): string {
   throw new UsageError(`--release takes a version such as ${RECOMMENDED_BROKER}`);
 }
 
-/** The checksums come from the mirror too, so they prove nothing over a connection that others can alter. */
+/** Requires https or loopback. The checksums come from the mirror too, so they cannot detect tampering in transit. */
 function parseMirror(text: string): string {
   if (/^(?:https:\/\/[^/@]+|http:\/\/(?:localhost|127\.0\.0\.1)(?::\d+)?)(?:\/|$)/.test(text)) return text;
   throw new UsageError("--mirror takes an https URL without a user name or password");

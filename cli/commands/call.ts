@@ -53,6 +53,7 @@ export function registerScatter(program: Command): void {
   );
 }
 
+/** Adds a subcommand that sends an endpoint request. `deadline` is the start of the help text for `--deadline`. */
 export function addCommand(
   program: Command,
   name: string,

@@ -45,7 +45,7 @@ function parseUrl(text: string): string {
 async function openConsole({ options, out, target: getTarget }: Invocation<Options>): Promise<void> {
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
-  // Compose sets the variable to an address on its private network.
+  // Docker Compose sets this variable to the console server's address on its private network.
   const url = options.url ?? (process.env["COTAL_CONSOLE_ADDRESS"] || undefined);
   // Connecting once here gives the usual advice if the space is down or rejects the user.
   if (url === undefined) await withSession({ target, credentials, out, isLongRunning: false }, async () => undefined);

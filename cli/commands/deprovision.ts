@@ -75,6 +75,7 @@ async function complete(target: Target, rail: Rail, principal: string, args: obj
     return;
   }
   const { state, space, server } = target;
+  // Running `space` again on an existing space replaces the operator's revoked credential.
   await runTrust(TrustCommand.Space, { state, space, server });
   await withRail(target, operatorCredentials(target), (newConnection) =>
     newConnection.ask(ProvisionerCommand.DeprovisionComplete, args, Done),

@@ -81,7 +81,7 @@ async function describe(
           input: inputSchemas,
           output: outputSchemas,
         },
-        `${endpoint} ${oneLine(document.name)}  ${traits(document).map(oneLine).join(", ")}`,
+        `${endpoint} ${oneLine(document.name)}  ${summaryOf(document).map(oneLine).join(", ")}`,
         `input    ${schemaText(input)}`,
         `output   ${schemaText(output)}`,
       );
@@ -94,7 +94,7 @@ async function describe(
       { kind: "descriptor", ...descriptor, ...responder },
       `${endpoint}  instance ${responder.instanceId}  epoch ${responder.epoch}  registration ${registrationRevision}`,
       ...clusters.map(({ urn, revision }) => `  ${oneLine(urn)}, revision ${revision}`),
-      ...table(sorted.map((entry) => [oneLine(entry.name), ...traits(entry).map(oneLine)])),
+      ...table(sorted.map((entry) => [oneLine(entry.name), ...summaryOf(entry).map(oneLine)])),
     );
     if (commands.length === 0) out.note("No commands to show. An endpoint lists only those that you may call.");
     else out.note(`For a command's input and output, run: cotal describe ${endpoint} COMMAND`);
@@ -102,7 +102,7 @@ async function describe(
 }
 
 /** Summarises a command's effect and requirements. */
-function traits({ effect, class: kind, modes, capability }: CommandDocument): string[] {
+function summaryOf({ effect, class: kind, modes, capability }: CommandDocument): string[] {
   return [
     effect === "read" ? "reads" : "writes",
     kind === "journal" ? "journaled (submitted, not called)" : "",
@@ -123,5 +123,5 @@ function schemasOf({ root, members }: SchemaClosure): object {
 }
 
 function schemaText({ root }: SchemaClosure): string {
-  return indented(JSON.stringify(root.value, undefined, 2), 9);
+  return indented(JSON.stringify(root.value, undefined, 2), "output   ".length);
 }

@@ -112,7 +112,7 @@ async function submit(invocation: Invocation<SubmitOptions>, name = "", command 
 /** How long a goal may stay queued before the user is told. */
 const QUEUED_NOTICE_MS = 2000;
 
-/** As text, progress goes to standard error, so that standard output has only the result. */
+/** Prints a goal until it ends. Without `--json`, progress goes to stderr, so that stdout has only the result. */
 async function follow(out: Output, goal: Goal): Promise<Exit> {
   let lastLine: string | undefined;
   const onStatus = (status: GoalStatus): void => {
@@ -134,6 +134,7 @@ async function follow(out: Output, goal: Goal): Promise<Exit> {
   return hasSucceeded ? Exit.Done : Exit.Refused;
 }
 
+/** Says what a goal is waiting for, if anything. An action has a `goalId`, and a pool item has only an `attempt`. */
 function waitingText({
   id,
   endpoint,

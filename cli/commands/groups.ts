@@ -25,6 +25,7 @@ async function showGroups({ options, out, target: getTarget }: Invocation<object
     rail.askDelivery(DeliveryCommand.GroupsShow, {}, GroupsShowAnswer),
   );
   const item = { kind: "groups", wanted, inForce, state } as const;
+  // `changed` means that no change is in progress: the number in force is the one that was requested.
   if (state === "changed") return out.item(item, `Member groups: ${inForce}`);
   out.item(item, `Member groups: ${inForce}, changing to ${wanted}`);
 }

@@ -92,9 +92,10 @@ function withLendOptions(command: Command): Command {
     .option("--live", "also end the handle when its holder's epoch changes");
 }
 
+/** `source` is the handle's own text (a JSON array), `-` for standard input, or a path with an optional `@`. */
 async function readHandle(source: string): Promise<string> {
   if (source.startsWith("[")) return source;
-  // UTF-16 takes two bytes per character.
+  // The limit is doubled because the input may be UTF-16, which takes two bytes per character.
   return source === "-"
     ? readStdinText(2 * MAX_CHAIN_BYTES)
     : readTextFile(source.replace(/^@/, ""), 2 * MAX_CHAIN_BYTES);
@@ -148,6 +149,7 @@ async function attenuate(invocation: Invocation<Options>, source = ""): Promise<
   );
 }
 
+/** Reduces a handle's grants to the given command names and read paths. Throws if the grants lack one of them. */
 function select(grants: readonly HandleGrant[], names: readonly string[], paths: readonly string[]): HandleGrant[] {
   const chosen = grants.map((grant) => ({
     ...grant,

@@ -31,7 +31,7 @@ const TrustResult = z.looseObject({ keys: z.number(), switched: z.number().defau
 
 async function rotate(invocation: Invocation<KeyOptions>): Promise<void> {
   if (invocation.options.broker === true) return rotateBroker(invocation);
-  const { at: target, count } = await runKeyCommand(invocation, TrustCommand.Rotate);
+  const { target, count } = await runKeyCommand(invocation, TrustCommand.Rotate);
   const { out } = invocation;
   const { space } = target;
   out.item({ kind: "rotated", space, keys: count }, `Generated ${plural(count, "signing key")} for ${space}.`);
@@ -43,7 +43,7 @@ async function rotate(invocation: Invocation<KeyOptions>): Promise<void> {
 
 async function finish(invocation: Invocation<KeyOptions>): Promise<void> {
   if (invocation.options.broker === true) return finishBroker(invocation);
-  const { at: target, count, switched } = await runKeyCommand(invocation, TrustCommand.FinishRotation);
+  const { target, count, switched } = await runKeyCommand(invocation, TrustCommand.FinishRotation);
   const { space } = target;
   const text =
     count === 0 ? `No key rotation is in progress for ${space}.` : `Revoked ${plural(count, "old signing key")}.`;
@@ -83,5 +83,5 @@ async function runKeyCommand({ target: getTarget }: Invocation<object>, command:
   const { keys, switched } = TrustResult.parse(
     await withConnectAdvice(target, () => runTrust(command, { state, space, server })),
   );
-  return { at: target, count: keys, switched };
+  return { target, count: keys, switched };
 }

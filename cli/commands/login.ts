@@ -124,7 +124,7 @@ async function signInWithProvider(
   );
 }
 
-/** Keeps only the ID token of a provider login. Otherwise testing it could try to renew a login not yet stored. */
+/** Drops the refresh token for the trial exchange. A renewal would read the login file, which is not written yet. */
 function asTokenLogin(login: SignedIn): SignedIn {
   if (login.kind !== "provider") return login;
   const { idToken, exchange } = login;

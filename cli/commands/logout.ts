@@ -40,6 +40,7 @@ function storedLogin(target: Target): Login | undefined {
   }
 }
 
+/** `not-told`: the session at the identity provider is still valid, and `why` explains that to the user. */
 type Revocation = { readonly provider?: "revoked" | "not-told"; readonly why?: string };
 
 /** Returns failures instead of throwing, so that an unreachable provider does not prevent the local sign-out. */

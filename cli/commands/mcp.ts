@@ -35,7 +35,7 @@ async function serve({ options, out, target }: Invocation<McpOptions>): Promise<
     import("../../shared/mcp/server.ts"),
     import("../mcp/supervisor.ts"),
   ]);
-  // Do not exit at once on a broken pipe: unread messages must first go back to the broker.
+  // This call turns off the immediate exit on a broken pipe: unread messages must first go back to the broker.
   outputFailureSignal();
   const source = superviseAgent(options, out);
   try {
@@ -83,7 +83,7 @@ function validateOptions({ as, creds, role }: McpOptions, { auth }: Target): voi
   }
 }
 
-/** Builds the command that an MCP client runs. It cannot rely on the client's directory, PATH or environment. */
+/** Builds the command that an MCP client runs. Paths are absolute, as the client's directory and PATH are unknown. */
 function serverCommand({ as, creds, role, server }: McpOptions, target: Target): ServerCommand {
   if (target.secret !== undefined) {
     throw new UsageError("the join link contains a secret, which would be visible in the process list", {

@@ -62,7 +62,7 @@ export function registerMint(program: Command): void {
   handle<MintOptions>(command, mint);
 }
 
-/** A long-lived credential would bypass sign-in. */
+/** A space with sign-in refuses minting, because a long-lived credential would bypass the sign-in. */
 function signInSpaceError(space: string): CotalError {
   return new CotalError(ErrorCode.FailedPrecondition, `cannot mint credentials for space ${space}: it uses sign-in`, {
     outcome: Outcome.NotExecuted,

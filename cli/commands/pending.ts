@@ -151,9 +151,9 @@ function printReport(
   );
 }
 
-function omittedRolesText({ roles, whole }: OmittedRoles): string[] {
-  if (roles === 0 && whole) return [];
-  const count = whole ? String(roles) : `at least ${roles}`;
+function omittedRolesText({ roles, whole: isExact }: OmittedRoles): string[] {
+  if (roles === 0 && isExact) return [];
+  const count = isExact ? String(roles) : `at least ${roles}`;
   return [
     `Roles with queued requests that are not shown: ${count}. Unassigned roles and short queues are omitted first.`,
   ];
@@ -166,12 +166,13 @@ const TIER_NAMES = { dm: "direct messages", durable: "channel messages", role: "
 
 function rowOf(who: string, tier: TierPending, asOf: number): string[] {
   if (tier.state === "missing") return [who, TIER_NAMES[tier.tier], `${tier.stored} (no consumer)`, "-", "-", "-", "-"];
-  const { waiting, handed, redelivered, oldestAt, deliveredAt, settledAt } = tier;
+  const { waiting, handed: unacknowledged, redelivered, oldestAt, deliveredAt, settledAt: ackedAt } = tier;
   const redeliveries = redelivered === 0 ? "" : ` (${redelivered} redelivered)`;
-  const times = [oldestAt, deliveredAt, settledAt].map((time) => ago(asOf, time));
-  return [who, TIER_NAMES[tier.tier], String(waiting), `${handed}${redeliveries}`, ...times];
+  const times = [oldestAt, deliveredAt, ackedAt].map((time) => ago(asOf, time));
+  return [who, TIER_NAMES[tier.tier], String(waiting), `${unacknowledged}${redeliveries}`, ...times];
 }
 
+/** Whether a tier needs attention: its consumer is missing, or messages are undelivered or unacknowledged. */
 export const isWaiting = (tier: TierPending): boolean => tier.state === "missing" || tier.waiting + tier.handed > 0;
 
 /** When the member's oldest pending message was stored, or `Infinity` if there is none. */

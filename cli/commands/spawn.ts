@@ -36,7 +36,7 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   const join = options.join?.map((channel) => patternArgument(out, channel));
   const args = { persona, name, role, model, variant, join, worktree, on };
   const agent = await withAgents(invocation, async (agents) => {
-    // This also fails at once if no manager is running, whereas a spawn would be stored and wait for one.
+    // Besides fetching warnings, this lookup fails at once if no manager is running. A spawn would wait for one.
     const { personas } = await agents.personas(persona);
     out.note(...personas.flatMap(({ warnings }) => warnings).map((warning) => `Warning: ${oneLine(warning)}`));
     const resumed = resume === undefined ? {} : await sendTranscript(invocation, resume, on);

@@ -37,7 +37,7 @@ async function status({ options, out }: Invocation<object>): Promise<Exit> {
   return launcher.children.every(({ health }) => health === "ok") ? Exit.Done : Exit.Refused;
 }
 
-/** Skips the probe in an open space, which has no durable delivery. */
+/** Asks whether the delivery service responds. Skipped in an open space, which has no durable delivery. */
 async function probeDelivery(state: string, launcher: PlaneStatus): Promise<LivenessGrade | undefined> {
   if (launcher.kind !== "running" || launcher.record.auth === "open" || launcher.record.phase !== "ready")
     return undefined;

@@ -51,7 +51,7 @@ function up(invocation: Invocation<TeamOptions>, file = invocation.options.file)
   return reconcile(invocation, file, space, personas);
 }
 
-/** The file is read only for its space, so with `--space` a broken or deleted file does not prevent this. */
+/** Needs only the space's name from the file, so with `--space` it works even if the file is broken or deleted. */
 function down(invocation: Invocation<TeamOptions>, file = invocation.options.file): Promise<void> {
   return reconcile(invocation, file, invocation.options.space ?? loadTeam(invocation.out, file).space, []);
 }
@@ -86,7 +86,8 @@ async function reconcile(
     };
     if (options.dryRun === true) return changes.forEach(report);
 
-    // Personas go first, so that one that is refused stops no agent. Stops then free capacity for the starts.
+    // Store the personas first, so that if one is refused, no agent has been stopped yet. Then stop agents before
+    // starting any, to free capacity.
     for (const change of changes) await storePersona(agents, target, change);
     await mapConcurrent(changes, CONCURRENT_CHANGES, async (change) => {
       if (change.running !== undefined && change.action !== "keep") {
@@ -107,7 +108,7 @@ async function reconcile(
 
 const isStart = ({ action }: TeamChange): boolean => action === "start" || action === "replace";
 
-/** Whether the manager uses this state directory. */
+/** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 const isLocal = ({ auth, state, space }: Target): boolean =>
   auth !== undefined && existsSync(join(planePaths(state).installedPersonas(space), ".."));
 

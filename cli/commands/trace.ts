@@ -44,6 +44,7 @@ async function trace({ options, out, target: getTarget }: Invocation<Options>, i
   );
   for (const traced of result.found) out.item(toJson(id, result, traced), ...toLines(result, traced, owner));
   if (result.found.length > 0) return Exit.Done;
+  // `looked` lists the ranges of stored messages that were searched.
   out.item({ kind: "trace", id, state: "not-found", looked: result.looked }, ...notFound(result.looked, options));
   return Exit.Refused;
 }
@@ -60,7 +61,8 @@ function parseMessage(id: string, { kind, seq }: Options): OwnMessage {
 function toJson(id: string, { asOf }: Trace, { kind: what, ...traced }: TracedMessage): Item {
   const withIsoTimes = (list: readonly Recipient[]) =>
     list.map((recipient) => withIsoTimestamps(recipient, "copiedAt", "deliveredAt", "settledAt"));
-  // A direct message has an array of recipients. A post has an object, whose `list` only channel readers get.
+  // For a direct message, `recipients` is an array. For a post it is an object, which has a `list` only if the caller
+  // may read the channel.
   const recipients = traced["recipients"];
   const list = Array.isArray(recipients) ? withIsoTimes(recipients as Recipient[]) : undefined;
   const channelRecipients = recipients as { readonly list?: readonly Recipient[] } | undefined;
@@ -142,13 +144,14 @@ function recipientTable(list: readonly Recipient[], asOf: number, owner: string)
     list.map(({ lifecycle, name, state, deliveredAt, settledAt }) => {
       const inbox =
         deliveredAt === undefined && settledAt === undefined ? "" : inboxActivity(asOf, deliveredAt, settledAt);
+      // `lifecycle` is `OWNER.ACTOR.UID`.
       const id = lifecycle.slice(0, lifecycle.lastIndexOf("."));
       return [`  ${oneLine(peerLabel({ id, name }, owner))}`, STATE_TEXT[state], inbox];
     }),
   );
 }
 
-/** These times cover the whole inbox. They distinguish a slow reader from one that has stopped. */
+/** The times are those of the inbox, not of this message. They distinguish a slow reader from one that has stopped. */
 const inboxActivity = (asOf: number, deliveredAt: number | undefined, settledAt: number | undefined): string =>
   `inbox: last delivery ${ago(asOf, deliveredAt)}, last ack ${ago(asOf, settledAt)}`;
 

@@ -131,7 +131,7 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     steps: steps.flatMap((event) => (event.kind === "step" ? [{ step: event.step, ms: event.ms }] : [])),
   };
   const targetFlags = [
-    // Another terminal may not have the same COTAL_STATE.
+    // Compare with the default that applies without COTAL_STATE, because another terminal may not have it set.
     ...(state === defaultState({ ...process.env, COTAL_STATE: "" }) ? [] : ["--state", shellQuote(state)]),
     ...(space === DEFAULT_SPACE ? [] : ["--space", space]),
   ];

@@ -111,6 +111,7 @@ function subscriptionCells({ live, durable, omitted }: FeedMember): string[] {
   return [kinds.filter((word) => word !== "").join(", "), patterns];
 }
 
+/** Says how old the membership feed is and whether it is complete. `gap` is the reason if it is not. */
 function feedNotes(feed: FeedAge, unreadable: number): string[] {
   if (feed.state === "none") return ["No subscriber data yet. Check the delivery service with cotal status."];
   const age = Math.round(feed.ageMs / 1000);

@@ -15,6 +15,7 @@ import { trustPaths } from "../../shared/trust/folder.ts";
 import { livePlane } from "../../launcher/plane-record.ts";
 import type { Target } from "./target.ts";
 
+/** Calls `connect`. Without `credentials`, a rejected login is rethrown with no added advice. */
 export async function withConnectAdvice<T>(
   target: Target,
   connect: () => Promise<T>,

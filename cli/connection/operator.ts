@@ -1,4 +1,7 @@
-/** Opens what the CLI calls a `Rail`: a connection for calling service commands, with no presence or message inbox. */
+/**
+ * Finds the operator's credentials, and opens a `Rail` with those or any others. Here a `Rail` is not a family of
+ * subjects, but a connection for calling service commands. Unlike a session, it has no presence or message inbox.
+ */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { z } from "zod";

@@ -117,6 +117,7 @@ function createNotices(out: Output, isLongRunning: boolean): (event: SessionEven
         if (!isLongRunning) return undefined;
         return printOnce(event, `${event.channel === undefined ? "" : `#${event.channel}: `}${event.error.message}`);
       case "shortfall":
+        // A channel was joined, but its durable membership is not stored yet.
         return printOnce(event, event.message);
       case "joined-durable":
         return printOnce(event, `Offline delivery is now enabled for #${event.channel}.`);
@@ -133,6 +134,7 @@ function createNotices(out: Output, isLongRunning: boolean): (event: SessionEven
       case "durable-missing":
         return printOnce(event, `Inbox ${event.durable} is not responding; run cotal doctor.`);
       case "takes-nothing":
+        // The session cannot take role requests.
         return printOnce(event, `${event.message}; ${event.next}`);
       case "replay-failed":
         return printOnce(event, `Cannot read the history of #${event.channel}: ${event.error.message}`);

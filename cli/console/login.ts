@@ -18,13 +18,17 @@ export type ConsoleLogin = {
 const REQUEST_MS = 30_000;
 const MAX_RESPONSE_BYTES = 65_536;
 
+/** `report` is given only if the user is the operator. The server can then ask for an `OperatorReport`. */
 export async function logIn(
   url: string,
   target: Target,
   credentials: Credentials,
   report: (() => Promise<OperatorReport>) | undefined,
 ): Promise<ConsoleLogin> {
-  const request: LoginRequest = { credentials: await portable(target, credentials), isOperator: report !== undefined };
+  const request: LoginRequest = {
+    credentials: await credentialsForServer(target, credentials),
+    isOperator: report !== undefined,
+  };
   const { key } = Keyed.parse(await post(url, CliPath.Login, request));
   const produce = async (topic: Topic): Promise<unknown> => {
     if (topic === "report") return report?.();
@@ -57,7 +61,8 @@ export async function logIn(
   };
 }
 
-async function portable(target: Target, credentials: Credentials): Promise<LoginRequest["credentials"]> {
+/** Converts credentials to a form that the server can use without reading this machine's files. */
+async function credentialsForServer(target: Target, credentials: Credentials): Promise<LoginRequest["credentials"]> {
   if (credentials.kind === "user") return { kind: "bearer", bearer: await exchangeOnce(target, credentials.actor) };
   return "file" in credentials ? { kind: "static", text: readFileSync(credentials.file, "utf8") } : credentials;
 }

@@ -15,6 +15,7 @@ export const CliPath = {
   Logout: "/cli/logout",
 } as const;
 
+/** A bearer token. `lifeMs` is its remaining lifetime. */
 export const Bearer = ExchangeAnswer.extend({ lifeMs: z.number() });
 
 export const LoginRequest = z.object({
@@ -28,6 +29,7 @@ export const LoginRequest = z.object({
 });
 export type LoginRequest = z.infer<typeof LoginRequest>;
 
+/** What the server can ask the command for: a new bearer token, or an `OperatorReport`. */
 export const Topic = z.enum(["bearer", "report"]);
 export type Topic = z.infer<typeof Topic>;
 

@@ -24,7 +24,7 @@ export const DOCKER_DEFAULTS: DockerOptions = { image: "cotal:local", network: "
 const LABEL = "ai.cotal.environment";
 const FILES = "/run/cotal";
 const BOOTSTRAP = `${FILES}/bootstrap.json`;
-/** The manager needs these to run the agent as another user. The agent has none. */
+/** Linux capabilities that the manager needs to run the agent as another user. The agent itself has none. */
 const CAPABILITIES = ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"];
 /** Includes pulling the image. */
 const TIMEOUT_MS = 600_000;

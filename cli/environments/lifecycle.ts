@@ -1,8 +1,9 @@
 /**
- * Creates and removes an environment together with its authority in the space (§13.1, §13.6).
+ * Creates and removes an environment together with the instance authority of its manager (§13.1, §13.6).
  *
  * Invariants
- * 1. The environment is admitted before it exists, and gets its bootstrap secret only once it is running.
+ * 1. The auth service records (admits) the authority before the environment exists. The bootstrap secret, with which
+ *    the manager signs in, is generated and added by a second `environment-admit` only once the environment runs.
  * 2. A failed creation is undone. After a crash, the authority and the environment each end at the expiry.
  * 3. Removal destroys the environment even if the space cannot be reached, but then reports that as a failure.
  */
@@ -55,7 +56,7 @@ export async function createEnvironment(
   { persona, agent: name, ttlMs, access }: EnvironmentPlan,
   spawn: Agents["spawn"],
 ): Promise<{ readonly id: string; readonly expires: number; readonly agent: AgentInfo }> {
-  // The id of a removed environment can never be admitted again.
+  // The suffix is random, because the id of a removed environment can never be admitted again.
   const id = `${name.slice(0, MAX_ID_PREFIX)}-${randomBytes(4).toString("hex")}`;
   const expires = Math.ceil((Date.now() + ttlMs) / 1000);
   const { allowSubscribe, allowPublish, role, capabilities = [], env: variables = [] } = persona;

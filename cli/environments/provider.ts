@@ -15,7 +15,7 @@ export type EnvironmentRequest = {
 /** `state` is `running`, or the provider's word for why it is not. */
 export type EnvironmentInfo = Omit<EnvironmentRequest, "variables"> & { readonly state: string };
 
-/** Only the environment's manager may be able to read these. */
+/** Files for the environment's manager. A provider must not let the agent read them. */
 export type GuestFiles = { readonly personaName: string; readonly persona: string; readonly bootstrap: string };
 
 export type EnvironmentProvider = {

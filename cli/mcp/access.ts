@@ -23,7 +23,7 @@ export type Access = {
   readonly permissions: AgentPermissions | undefined;
 };
 
-/** Also renews a stored credentials file that expires soon. */
+/** Throws if the identity may answer approvals. As a side effect, renews a stored credential that expires soon. */
 export async function lookUpAccess(options: McpOptions, out: Output): Promise<Access> {
   const access = await readAccess(options, out);
   if (access.permissions?.capabilities.includes(CapabilityName.Approve) !== true) return access;
@@ -36,7 +36,7 @@ export async function lookUpAccess(options: McpOptions, out: Output): Promise<Ac
 
 async function readAccess(options: McpOptions, out: Output): Promise<Access> {
   const target = resolveTarget(options);
-  // Otherwise the space would be assumed open, and an identity would be written to an unused state directory.
+  // Fail early: `memberCredentials` assumes that an unknown space is open, and would store an identity for it.
   if (options.creds === undefined && !isKnownSpace(target)) throw notRunningError(target.state);
   const credentials = await memberCredentials(target, options, out);
   switch (credentials.kind) {

@@ -38,7 +38,7 @@ export async function connectAgent(access: Access, out: Output, rejoin?: readonl
   let state: ReturnType<AgentConnection["state"]> = "online";
   let closing: Promise<void> | undefined;
   let channels: readonly string[] = [];
-  // A session forgets its channels when it closes.
+  // A session forgets its channels when it closes, so save them for the connection that replaces this one.
   const saveChannels = (): void => {
     if (state === "online") channels = session.joined().map(({ channel }) => channel);
   };

@@ -32,7 +32,7 @@ export async function joinAll(session: Session, out: Output, channels: readonly 
   }
 }
 
-/** Adds the readable channels to a permission error. */
+/** Joins a channel. If that is not permitted, the error says which channels may be read. */
 async function joinOne(session: Session, channel: string): Promise<Joined> {
   try {
     return await session.join(channel);

@@ -1,8 +1,8 @@
 /**
  * Prints incoming messages for `tail` and `join` until a count, a timeout, Ctrl-C, or a closed output.
  *
- * Invariant: a message is acknowledged only after the operating system has accepted all of its output. The rest are
- * returned to the inbox. Output that a reader leaves in the pipe's buffer cannot be detected, and counts as delivered.
+ * Invariant: a message is acknowledged only after the operating system has accepted all of its output. Other
+ * messages return to the inbox. Output left unread in a pipe's buffer cannot be detected, and counts as delivered.
  */
 import { stopSignals } from "../../launcher/stop-signals.ts";
 import { unlessAborted, setLongTimeout } from "../../shared/async/wait.ts";

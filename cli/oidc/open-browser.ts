@@ -1,7 +1,7 @@
 /**
  * Opens a URL in the user's browser, if there is one.
  *
- * The URL must have passed `address.ts`. It is passed as a single argument, never through a shell.
+ * The URL must be a local file or have been validated by `address.ts`. It is passed as one argument, without a shell.
  */
 import { spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";

@@ -20,11 +20,12 @@ export type OidcProviderOptions = {
   readonly scopes?: readonly string[] | undefined;
   readonly clientSecret?: string | undefined;
   readonly redirectPort?: number | undefined;
-  /** The `prompt` parameter, or `omit`. */
+  /** The OIDC `prompt` parameter, or `omit` to send none. */
   readonly prompt?: string | undefined;
 };
 
 export type Provider = {
+  /** The options that the provider was discovered with. */
   readonly at: OidcProviderOptions;
   readonly config: oidc.Configuration;
   /** The issuer's host name, for error messages. */
@@ -62,8 +63,8 @@ export async function discoverProvider(at: OidcProviderOptions): Promise<Provide
 }
 
 export function scopeParameters({ at, config, scopes }: Provider): Record<string, string> {
-  // Offline access requires `prompt=consent` (OIDC Core, 11). Microsoft Entra does not need it, and with it blocks users
-  // who may not consent, even after an administrator has.
+  // Offline access requires `prompt=consent` (OIDC Core, 11), except at Microsoft Entra. There the parameter blocks
+  // users who are not allowed to consent, even if an administrator has consented for them.
   const isEntra = "cloud_instance_name" in config.serverMetadata();
   const prompt = at.prompt ?? (scopes.includes(OFFLINE) && !isEntra ? "consent" : "omit");
   return { scope: scopes.join(" "), ...(prompt === "omit" ? {} : { prompt }) };

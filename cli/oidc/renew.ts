@@ -95,7 +95,10 @@ async function renew(location: LoginLocation, login: ProviderLogin, refreshToken
   return idToken;
 }
 
-/** The lock cannot see a process in another container. If one used the refresh token first, use what it saved. */
+/**
+ * Handles a rejected refresh token. The login lock does not exclude a process in another container, so such a process
+ * may have used the token first. In that case, returns the ID token that the process saved.
+ */
 function handleInvalidGrant(location: LoginLocation, refreshToken: string, host: string): string {
   const login = currentLogin(location);
   if (login.refreshToken !== refreshToken && remainingMs(login.idToken) > 0) return login.idToken;

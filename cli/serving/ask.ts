@@ -1,4 +1,4 @@
-/** Calls the serving gateway's commands. Its schemas are loaded only by the CLI commands that need them. */
+/** Calls the serving gateway's commands. This is a separate module, so that other CLI commands skip its schemas. */
 import type { z } from "zod";
 import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
 import type { ServingCommand } from "../../shared/grants/serving-commands.ts";

@@ -1,4 +1,7 @@
-/** The `cotal serving` commands that use only HTTP. They need a profile and a key, and no state directory. */
+/**
+ * The `cotal serving` commands that use only HTTP. They need no state directory, only a private key and a caller
+ * profile: the JSON file that `cotal serving policy` writes, which is unrelated to a credential's permission profile.
+ */
 import type { Command } from "commander";
 import { readTextFile } from "../../shared/files/text.ts";
 import { HEX } from "../../shared/protocol/serving/codec.ts";
@@ -23,6 +26,7 @@ type Options = {
   readonly follow?: true;
 };
 
+/** The description of each phase of an operation, and the exit code of `send` if it ends in that phase. */
 const PHASES: Readonly<Record<Phase, readonly [text: string, exit: Exit]>> = {
   pending: ["is admitted and waiting for the application", Exit.TimedOut],
   completed: ["completed", Exit.Done],

@@ -1,4 +1,4 @@
-/** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`. */
+/** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`: the commands that change existing workflow runs. */
 import type { Command } from "commander";
 import { parseDuration } from "../../../shared/language/library/duration.ts";
 import { Exit, UsageError } from "../../exit.ts";

@@ -20,7 +20,10 @@ export function stepItem({ kind, ...step }: RunStep): Item {
 
 export const formatDuration = (ms: number): string => (ms < 1000 ? `${Math.max(0, ms)}ms` : formatAge(ms));
 
-/** Such as `  lint: turn fix (2)`, for the second turn named `fix` in the branch `lint`. */
+/**
+ * Returns a label such as `  lint: turn fix (2)`, for the second turn named `fix` in the branch `lint`. A step's key
+ * ends with `/b:BRANCH` if it is in a branch, and then `/STEP#OCCURRENCE`, counted from 0.
+ */
 export function stepLabel({ key, depth, kind, name }: RunStep): string {
   const [, branch, occurrence = "0"] = /(?:\/b:([^/]*))?\/[^/]*#(\d+)$/.exec(key) ?? [];
   const words = [branch && `${branch}:`, kind, name, occurrence !== "0" && `(${Number(occurrence) + 1})`];
@@ -95,7 +98,7 @@ export async function followRun(runs: Runs, runId: string, out: Output): Promise
 async function printProgress(runs: Runs, runId: string, step: RunStep, out: Output): Promise<void> {
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
   if (step.kind !== "checkpoint" || step.state !== "pending" || out.json) return;
-  // Only the full timeline has the question. If it cannot be read now, the hint is printed without it.
+  // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   out.lines(...waitingLines(runId, pending?.steps.find(({ key }) => key === step.key) ?? step));
 }

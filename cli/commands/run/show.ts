@@ -1,4 +1,4 @@
-/** `cotal run list` and `show`. */
+/** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
 import { type Command, Option } from "commander";
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/protocol/run/shapes.ts";
@@ -87,7 +87,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
 }
 
 function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKeys: boolean): void {
-  // A fork's first steps are older than the fork.
+  // A fork reuses steps of an earlier run, so its first step can have started before the fork was created.
   const from = Math.min(run.createdAt, steps[0]?.startedAt ?? Infinity);
   const to = Math.max(run.endedAt ?? Date.now(), from + 1);
   const column = (at: number): number => Math.min(BAR_WIDTH - 1, Math.floor(((at - from) / (to - from)) * BAR_WIDTH));
