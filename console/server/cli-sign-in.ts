@@ -15,11 +15,13 @@ import type { SessionCredentials } from "../../shared/client/index.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { type Login, type Logins, newSecret, signedOutError } from "./logins.ts";
 
+/** How long a poll stays open while there is no request for the command. */
 const POLL_MS = 10_000;
 const ANSWER_MS = 30_000;
+/** A login ends after this long without a call from its command. */
 const SILENCE_MS = 60_000;
 
-/** Requests to one command. Concurrent requests on a topic share an answer. */
+/** The server's requests to one `cotal console` process, which polls for them. Those on one topic share an answer. */
 class Requests {
   readonly #unsent = new Set<Topic>();
   readonly #pending = new Map<Topic, ReturnType<typeof deferred<Answer>>>();
@@ -89,6 +91,7 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
   app.post(CliPath.Logout, ({ body }) => clientOf(body).login.session.close());
 }
 
+/** Makes a bearer token renewable: the first fetch returns the given token, and later ones call `renew`. */
 function renewable(
   given: LoginRequest["credentials"],
   space: string,

@@ -1,7 +1,10 @@
-/** Cookies whose values are URL-safe secrets. Names include the port, so that two consoles on one host can coexist. */
+/**
+ * Sets and reads the console's cookies. Values are URL-safe secrets, so they need no encoding. Names include the port,
+ * so that two consoles on one host can coexist.
+ */
 import type { FastifyReply, FastifyRequest } from "fastify";
 
-/** The `state` cookie must accompany the redirect from the identity provider. */
+/** `state` is `Lax` because it must accompany the redirect from the identity provider. */
 const SAME_SITE = { session: "Strict", state: "Lax" } as const;
 type Kind = keyof typeof SAME_SITE;
 

@@ -67,6 +67,7 @@ export class Logins {
     const auth = credentials.kind === "static" || credentials.kind === "open" ? credentials.kind : "user";
     const login: Login = { ...connection, ...hooks, auth, terminals: new Map(), streams: new Set() };
     const own = [...this.#open.keys(), login].filter(({ session }) => session.me.id === login.session.me.id);
+    // Close the actor's oldest logins beyond the limit.
     for (const oldest of own.slice(0, -MAX_LOGINS_PER_ACTOR)) void oldest.session.close();
     const max = MAX_BROWSERS_PER_LOGIN;
     this.#open.set(login, { links: new LRUCache({ max, ttl: LINK_MS }), browsers: new LRUCache({ max }) });
@@ -81,7 +82,10 @@ export class Logins {
     return `#link=${token}`;
   }
 
-  /** Refuses to change who a signed-in browser is, because anyone can send its user a link. */
+  /**
+   * Exchanges a one-time link for a browser's keys. Refuses if the browser is signed in as another actor, because
+   * anyone could otherwise switch a user's identity by sending them a link.
+   */
   redeem(token: string, current: BrowserKeys): BrowserKeys {
     const [login, access] = [...this.#open].find(([, { links }]) => links.has(token)) ?? [];
     if (access === undefined)
@@ -141,7 +145,8 @@ async function openSession(
       else if (event.type === "down" && event.expired !== true) isConnected = false;
     },
   }).finally(() => clearTimeout(timer));
-  // The client states `session.me`. The broker denies any call under a false name, even while the daemons are down.
+  // `session.me` is only what the credentials claim, so verify it with one call. The broker denies a call under a
+  // false name even while the daemons are down, so other errors can be ignored.
   await session.space().catch(async (thrown: unknown) => {
     if (!isCode(thrown, ErrorCode.PermissionDenied)) return;
     await session.close();

@@ -71,6 +71,7 @@ export async function startConsole(settings: ConsoleSettings, assets: Assets): P
   return { url: ownOrigin, close: () => app.close() };
 }
 
+/** A POST must have the console's `Origin`. On a `/cli/` route it must have none, which excludes browsers. */
 function assertOwnOrigin(
   { headers, method, routeOptions }: FastifyRequest,
   origin: string,
@@ -116,7 +117,7 @@ function addPages(app: FastifyInstance, assets: Assets): void {
     const asset = assets.get(name);
     if (asset === undefined) return reply.callNotFound();
     if (name === "terminal.html") reply.header("content-security-policy", TERMINAL_POLICY);
-    // These names contain a hash of the content.
+    // The names of scripts, styles and images contain a hash of their content, so they can be cached indefinitely.
     if (!name.endsWith(".html")) reply.header("cache-control", "max-age=31536000, immutable");
     reply.type(asset.type).header("vary", "accept-encoding");
     if (headers["accept-encoding"]?.includes("gzip") !== true) return asset.body;

@@ -1,4 +1,4 @@
-/** Managed agents, and the other peers that are online. */
+/** The console's procedures for managed agents, and for the other peers that are online. */
 import { z } from "zod";
 import { agentsOf } from "../../../shared/client/agents/index.ts";
 import { peerLabel } from "../../../shared/client/index.ts";
@@ -31,7 +31,7 @@ export const AGENTS = {
   spawn: procedure(SpawnArgs, ({ session }, args) => agentsOf(session).spawn(args)),
   control: procedure(ControlArgs, ({ session }, { agent, action }) => agentsOf(session).control(agent, action)),
   despawn: procedure(InspectArgs, ({ session }, { agent }) => agentsOf(session).despawn(agent)),
-  // `agents.logs` cannot continue from a sequence.
+  // Calls the manager directly, because the SDK's `agents.logs` cannot continue from a given sequence.
   transcript: procedure(LogsArgs, async ({ session }, args) =>
     LogsAnswer.parse((await session.call(EndpointName.Manager, "logs", args)).data),
   ),

@@ -1,6 +1,6 @@
 /**
- * Channels and direct messages. The page reads stored messages by sequence, so an outage can cause neither a gap nor a
- * duplicate, and reading takes nothing from the user's inbox.
+ * The console's procedures for channels and direct messages. The page reads stored messages by sequence, so an outage
+ * can cause neither a gap nor a duplicate, and reading takes nothing from the user's inbox.
  */
 import { z } from "zod";
 import {
@@ -20,8 +20,9 @@ import { procedure } from "./procedure.ts";
 export type Message = {
   readonly seq: number;
   readonly id: string;
-  /** The verified `owner.actor`, and a label that cannot pass for another sender's. */
+  /** The verified `owner.actor`. */
   readonly from: string;
+  /** A display label that cannot pass for another sender's. */
   readonly sender: string;
   readonly at: number;
   readonly text: string;
@@ -38,7 +39,7 @@ export const CONVERSATIONS = {
       channel,
       description: config.description,
     }));
-    // A channel needs no registration, and most spaces start with this one.
+    // Only registered channels are listed. Add #general, which most spaces use without registering it.
     const isMissing = !listed.some(({ channel }) => channel === "general") && (await mayRead(session, "general"));
     return isMissing ? [{ channel: "general", description: undefined }, ...listed] : listed;
   }),
@@ -71,13 +72,14 @@ export const CONVERSATIONS = {
   delivery: procedure(z.object({ kind, id: z.string(), seq }), async ({ session }, message) => {
     const [found] = (await session.proof.trace(message)).found;
     if (found === undefined || found.kind === "ask") return { recipients: [], isPartial: false };
-    const { list = [], whole = false } =
+    // A post's recipients are `shown` only to readers of its channel.
+    const { list = [], whole: isComplete = false } =
       found.kind === "dm" ? { list: found.recipients, whole: true } : found.recipients.shown ? found.recipients : {};
     const recipients = list.map(({ lifecycle, name, state }) => ({
       label: peerLabel({ id: lifecycle.slice(0, lifecycle.lastIndexOf(".")), name }, session.me.principal.owner),
       state,
     }));
-    return { recipients, isPartial: !whole };
+    return { recipients, isPartial: !isComplete };
   }),
 };
 

@@ -1,4 +1,4 @@
-/** The state of the connection and the space. */
+/** The console's procedures that report the user's identity, and the health of the connection and the space. */
 import { z } from "zod";
 import type { OperatorReport } from "../../../cli/console/messages.ts";
 import { managerFindings } from "../../../cli/doctor/manager-findings.ts";
@@ -39,7 +39,7 @@ export const HEALTH = {
   })),
 };
 
-/** A daemon that crashed stays registered, so only an answer shows that it is up. */
+/** A crashed daemon stays registered, so only a reply shows that it is up. `registered`: the user may not call it. */
 function probe({ endpoints }: Session, name: string): Promise<string> {
   return endpoints.describe(name, PROBE_MS).then(
     () => "up",
@@ -52,7 +52,7 @@ async function ownReport(session: Session): Promise<OperatorReport> {
   const [registered, runs, agents] = await Promise.all([
     session.endpoints.endpoints(),
     workflowFindings(session),
-    // This needs the capability `spawn`. A manager that is down appears under `daemons`.
+    // Ignore a failure: the user may lack the capability `spawn`, and `daemons` already shows a manager that is down.
     managerFindings(session).catch(() => []),
   ]);
   const members = session.me.mode === "open" ? [] : [(await session.proof.pending()).member];

@@ -1,4 +1,4 @@
-/** Workflow runs and approvals. */
+/** The console's procedures for workflow runs and approvals. */
 import { z } from "zod";
 import { approvalsOf } from "../../../shared/client/index.ts";
 import { runsOf } from "../../../shared/client/runs/index.ts";

@@ -1,4 +1,4 @@
-/** A terminal agent's screen, as a stream of JSON lines, and its input. */
+/** Streams a terminal agent's screen to the page as JSON lines, and passes on the page's keystrokes and size. */
 import { Readable } from "node:stream";
 import { z } from "zod";
 import { type Attachment, attach } from "../../../shared/client/agents/index.ts";

@@ -12,7 +12,7 @@ import { SchemaFields, answerOf } from "./schema-form.tsx";
 const MAX_SHOWN = 100;
 const YEAR_MS = 365 * 86_400_000;
 
-/** Any endpoint can claim to speak for a run, so only the workflow host is believed. */
+/** Returns the run that asks for the approval. Any endpoint can write `details`, so only the workflow host's count. */
 export function runOf({ endpoint, approval: { details } }: Approval): { runId: string; workflow: string } | undefined {
   return endpoint === "workflow" && isRecord(details)
     ? { runId: String(details["runId"]), workflow: String(details["workflow"]) }
@@ -58,7 +58,7 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
   const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean): void => {
     const { form } = target as HTMLButtonElement;
-    // The second click of a double click may land on the next approval.
+    // Ignore the second click of a double click, which may land on the next approval.
     if (form === null || clicks > 1 || (!deny && !form.reportValidity())) return;
     const values = valuesOf(form);
     action.run(() =>

@@ -1,4 +1,4 @@
-/** Shows how far one of the user's messages has got. */
+/** Shows the delivery status of one of the user's messages. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Message } from "../../server/api/conversations.ts";
@@ -21,6 +21,7 @@ const PHRASES = {
 };
 const MAX_NAMED = 3;
 
+/** Polls the status if `isTracked`, and otherwise only after the user asks for it. */
 export function Delivery({ isTracked, ...props }: Props & { isTracked: boolean }): VNode {
   const [isRequested, request] = useState(false);
   return isTracked || isRequested ? (

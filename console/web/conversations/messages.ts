@@ -15,7 +15,7 @@ const MAX_DIRECT = 20_000;
 export const conversationPath = ({ kind, to }: Target): string =>
   pathOf("conversations", kind === "dm" ? "dm" : "channel", to);
 
-/** The start of a message, to quote above a reply. */
+/** The start of a message's first line, without bold and code marks, to quote above a reply. */
 export const excerpt = ({ text }: Message): string =>
   text
     .trim()
@@ -34,7 +34,7 @@ export function useChannel(channel: string, before: number): Live<Page> {
       });
       if (added.length === 0) return previous;
       const all = [...previous.messages, ...added];
-      // After a larger burst, it is quicker to start again from the end.
+      // A full batch means that more may follow. Then fall through and load the newest page instead of catching up.
       if (added.length < MAX_LIVE)
         return { messages: all.slice(-MAX_LIVE), hasOlder: previous.hasOlder || all.length > MAX_LIVE };
     }

@@ -7,6 +7,7 @@ export type Result<Name extends keyof Api> = Awaited<ReturnType<Api[Name]>>;
 export type Me = Result<"me">;
 export type Failure = Error & { readonly code?: string; readonly next?: string; readonly outcome?: string };
 
+/** The local storage item `key` is the secret that, with the session cookie, authenticates this browser. */
 export const isSignedIn = createStore(localStorage.getItem("key") !== null);
 
 // Another tab has signed in or out, possibly as someone else.
@@ -24,7 +25,7 @@ export async function post(name: string, args: object = {}): Promise<Response> {
     () => undefined,
   );
   if (response?.ok === true) return response;
-  // Only this call is certain to be about the login. Others can relay a daemon's error.
+  // Only for `me` does a 401 certainly mean that the login has ended. Other calls can relay a daemon's error.
   if (response?.status === 401 && name === "me") isSignedIn.set(false);
   throw Object.assign(new Error(), ((await response?.json().catch(() => undefined)) as object) ?? unreachable);
 }

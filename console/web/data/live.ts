@@ -16,7 +16,9 @@ type Interval<T> = number | ((data: T) => number);
 
 const RETRY_MS = 2000;
 const REFUSED_RETRY_MS = 15_000;
+/** The shortest interval while the tab is hidden. */
 const HIDDEN_MS = 5000;
+/** Data is reported as stale once a request has taken this long. */
 const SLOW_MS = 8000;
 const REFUSALS = ["permission-denied", "unauthenticated", "not-found", "bad-request"];
 
@@ -31,6 +33,7 @@ export function refresh(): void {
 }
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
 
+/** Marks a query as stale, or as current if `since` is omitted. A query is identified by its `wake` function. */
 function setStale(query: object, since?: number, reason = "the server is slow to answer"): void {
   const next = new Map(staleQueries.get());
   if (since !== undefined) staleQueries.set(next.set(query, { since, reason }));
@@ -80,7 +83,7 @@ function poll<T>(
   };
 }
 
-/** Starts from nothing whenever `key` changes. If `load` returns the previous data, nothing is rendered. */
+/** Polls `load`, and discards the data when `key` changes. Returning `previous` from `load` avoids a new render. */
 export function useLive<T>(key: string, load: (previous?: T) => Promise<T>, interval: Interval<NoInfer<T>>): Live<T> {
   const latest = useRef(load);
   latest.current = load;

@@ -23,6 +23,7 @@ export function useParam(name: string): [string, (value: string) => void] {
 
 export function startRouter(): void {
   currentUrl.set(new URL(location.href));
+  // A sign-in link is redeemed only when the page loads, so reload if one is opened in this tab.
   addEventListener("popstate", () =>
     location.hash.startsWith("#link=") ? location.reload() : currentUrl.set(new URL(location.href)),
   );

@@ -102,7 +102,7 @@ async function start(values: Values): Promise<void> {
 function StartFields(): VNode {
   const [name, setName] = useState("");
   const [source, setSource] = useState(EXAMPLE);
-  // Submitting again after a lost reply finds the same run.
+  // An idempotency key, so that submitting again after a lost reply finds the same run.
   const [key] = useState(() => crypto.randomUUID());
   const read = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;

@@ -8,7 +8,7 @@ import { Badge, Json, Loaded, Problem } from "../ui/elements.tsx";
 import { DialogButton } from "../ui/forms.tsx";
 import { type Row, waitsFor } from "./steps.ts";
 
-/** The host replays the program to find an input, so steps that the reader only passes over are not loaded. */
+/** A step is loaded only once it has been selected this long, because the workflow host replays the run to do so. */
 const DWELL_MS = 150;
 
 export function StepPanel({ runId, row, source }: { runId: string; row: Row; source: string }): VNode {
@@ -55,6 +55,7 @@ export function StepPanel({ runId, row, source }: { runId: string; row: Row; sou
   );
 }
 
+/** Shows a program with `line` highlighted. `around` is the number of lines to show before and after it. */
 export function Source({
   text,
   line = 0,

@@ -23,17 +23,19 @@ export function Timeline({ run, rows, selected, onSelect }: Props): VNode {
   const list = useRef<HTMLDivElement>(null);
   const [topRow, setTopRow] = useState(0);
   const now = useNow();
-  const at = rows.findIndex(({ key }) => key === selected?.key);
+  const selectedAt = rows.findIndex(({ key }) => key === selected?.key);
   useLayoutEffect(() => {
     const element = list.current as HTMLDivElement;
-    if (at >= 0)
-      element.scrollTop = Math.min(at * ROW_PX, Math.max(element.scrollTop, (at + 1) * ROW_PX - element.clientHeight));
+    if (selectedAt < 0) return;
+    // Scroll just far enough to show the selected row.
+    const top = selectedAt * ROW_PX;
+    element.scrollTop = Math.min(top, Math.max(element.scrollTop, top + ROW_PX - element.clientHeight));
   }, [selected?.key]);
   const onKeyDown = (event: KeyboardEvent): void => {
     const move = MOVES[event.key];
     if (move === undefined) return;
     event.preventDefault();
-    onSelect(rows[Math.max(0, Math.min(rows.length - 1, at + move))]?.key ?? "");
+    onSelect(rows[Math.max(0, Math.min(rows.length - 1, selectedAt + move))]?.key ?? "");
   };
   const axis = axisOf(rows, run.endedAt ?? now);
   const first = Math.max(0, topRow - SPARE_ROWS);

@@ -16,6 +16,7 @@ export function Markdown({ text }: { text: string }): VNode {
 }
 
 function parse(text: string): ComponentChildren {
+  // The pattern counts emphasis, link, HTML and quote characters, and list markers that are followed by another.
   if (text.length > MAX_LENGTH || text.split(/[*_~[<>]|[-+.)] (?=[-+\d])/).length > MAX_DELIMITERS) return undefined;
   try {
     return renderAll(Lexer.lex(text), 0);
