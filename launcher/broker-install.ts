@@ -12,7 +12,7 @@ import { brokerVersion } from "./broker-binary.ts";
 export const RECOMMENDED_BROKER = "2.15.1";
 export const RELEASES_URL = "https://github.com/nats-io/nats-server/releases/download";
 
-/** Debian's stable suite has a version below our minimum. This suite's build also runs on Debian 12. */
+/** Used because the nats-server in Debian's stable suite is too old. This suite's build also runs on Debian 12. */
 const DEBIAN_SUITE = "forky";
 const DEBIAN_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64" };

@@ -15,7 +15,7 @@ export function compileCache(): string {
 
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
-/** `NODE_OPTIONS` and most `COTAL_*` settings are meant for the CLI. */
+/** Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI, except the lifetime limit and flood settings. */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
   FLOOD_SETTING.test(name) ||

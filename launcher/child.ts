@@ -59,7 +59,7 @@ export async function trackChild(options: ChildOptions): Promise<Child> {
   // If the process has already exited, use an identity that matches no process. Its exit event is still to come.
   const identity = identify(child.pid ?? 0) ?? { pid: child.pid ?? 1, start: "gone", boot: "" };
   const ready = untilReady(options, ended, exited.signal);
-  // The caller may never await `ready`.
+  // Avoid an unhandled rejection if the caller does not await `ready`.
   ready.catch(() => undefined);
   return {
     identity,
@@ -82,7 +82,7 @@ async function untilReady(options: ChildOptions, ended: Promise<ChildExit>, exit
   const failed = ended.then((end) => {
     throw exitError(end);
   });
-  // `untilReady` also returns when the child exits.
+  // `options.untilReady` also resolves when the child exits, which must not count as ready.
   const ready = options.untilReady(exited).then(() => (exited.aborted ? failed : undefined));
   await withTimeout(Promise.race([ready, failed]), readyTimeoutMs, () => startupTimeoutError(options));
 }

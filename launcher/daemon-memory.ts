@@ -1,8 +1,8 @@
 /**
  * Memory settings that let a daemon shrink again after a burst of load.
  *
- * - V8's young generation is capped, because by default it grows to 128 MiB and stays there. The auth service gets
- *   more, or the data of in-flight connects is promoted to the old generation and collected late.
+ * - V8's young generation is capped, because by default it grows to 128 MiB and stays there. The auth service has a
+ *   higher cap, because otherwise the data of logins in progress is promoted to the old generation and collected late.
  * - glibc uses mmap for buffers of 16 KiB or more, so freeing one returns it to the kernel. Otherwise 64 KiB socket
  *   buffers fragment the heap. Other allocators ignore the variable. The workflow host and the serving gateway keep
  *   glibc's default of 128 KiB, because each of their many small socket reads would map and unmap a buffer.
@@ -17,7 +17,7 @@ export type DaemonMemory = {
 export function daemonMemory(name: DaemonName): DaemonMemory {
   const threshold = name === "workflow" || name === "serving" ? "131072" : "16384";
   const flags = [`--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`];
-  // Both also set this flag themselves, but a flag that changes after the start invalidates V8's code cache.
+  // These two daemons set this flag themselves. Pass it here too, since changing a flag invalidates V8's code cache.
   if (name === "workflow" || name === "serving") flags.push("--heap-growing-percent=50");
   return { flags, env: { MALLOC_MMAP_THRESHOLD_: threshold } };
 }

@@ -28,7 +28,7 @@ export function managerEnv(state: string, personas: string | undefined): Record<
   };
 }
 
-/** Agents outlive a killed manager, so a shutdown has to look for them. They return at the next start. */
+/** Stops the runners of agents, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string): Promise<void> {
   const directories = knownSpaces(state)
     .map((space) => join(planePaths(state).managed(space), "agents"))

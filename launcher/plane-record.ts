@@ -31,7 +31,7 @@ export const PlaneRecord = z.looseObject({
   space: z.string(),
   brokerVersion: z.string(),
   startedAt: z.string(),
-  /** The daemons that should be running. Missing if the launcher is older than the optional daemons. */
+  /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
   daemons: z.array(z.string()).optional(),
   children: z.array(ChildRecord),
 });

@@ -1,5 +1,5 @@
 /**
- * Chooses the port, auth mode and spaces for `cotal up`.
+ * Chooses the port, auth mode and spaces for `cotal up`, and builds each daemon's environment from them.
  *
  * A state directory keeps its original auth mode. The modes store data in different places, so switching would look
  * like data loss, and a flag must never turn authentication off.
@@ -44,7 +44,7 @@ function inferAuthMode(state: string): AuthMode | undefined {
 
 const CONFIGURABLE_DAEMONS: readonly DaemonName[] = ["delivery", "workflow", "serving"];
 
-/** The settings in the environment of `cotal up` that it passes on to one daemon, or by default to any. */
+/** Returns the user's `COTAL_<DAEMON>_*` variables, except `…_KEYS`, for one daemon or all configurable ones. */
 export function userDaemonSettings(only?: DaemonName): Record<string, string> {
   const daemons = CONFIGURABLE_DAEMONS.filter((daemon) => only === undefined || daemon === only);
   const names = Object.keys(process.env).filter((name) =>
@@ -69,6 +69,7 @@ export function daemonEnv(
     [daemonVariable(name, "KEYS")]: trustPaths(state).keys(name, "{space}"),
   };
   if (name === "serving") {
+    // A port file would override `COTAL_SERVING_PORT`, so there is none if the user chose a port.
     return { ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : planePaths(state).servingPort };
   }
   if (name !== "auth") return env;

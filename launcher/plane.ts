@@ -189,7 +189,8 @@ function initTrust(options: PlaneOptions, port: number, isOpen: boolean, version
       host: LOOPBACK,
       port: String(port),
       ...(isOpen ? { open: true } : {}),
-      // An open broker has no account in which to set the limit.
+      // nats-server 2.15 limits consumers per stream by default, and older versions reject the option that lifts this.
+      // With authentication, each account lifts the limit instead.
       ...(isOpen && compareVersions(version, "2.15") >= 0 ? { "unlimited-consumers": true } : {}),
     },
     options.signal,
@@ -206,7 +207,7 @@ function brokerOptions(state: string, binary: BrokerBinary, port: number): Param
   };
 }
 
-/** Reads the space `<s>` from a health check's name: `loop:space:<s>`, `connection:<s>.*`, `claim:<s>`, `plane:<s>`. */
+/** Takes the space `<s>` from the check's name: `loop:space:<s>`, `connection:<s>.*`, `claim:<s>`, `plane:<s>`. */
 function belongsToOtherSpace(check: string, space: string): boolean {
   const checkedSpace = /^(?:loop:space:|connection:|claim:|plane:)([^.]+)/.exec(check)?.[1];
   return checkedSpace !== undefined && checkedSpace !== space;

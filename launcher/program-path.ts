@@ -1,3 +1,4 @@
+/** Locates the programs and other files that ship with Cotal, in a checkout or in a build. */
 import { extname, join } from "node:path";
 
 /** Returns a file that ships with the code. In a checkout and in a build, this module is one directory below the root. */

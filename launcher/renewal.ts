@@ -6,7 +6,7 @@ import type { Report } from "./events.ts";
 import { knownSpaces } from "./state-folder.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 
-/** Much shorter than a lifetime, because timers do not advance while a laptop sleeps. */
+/** Much shorter than a credential's lifetime, because timers do not advance while a laptop sleeps. */
 const CHECK_MS = 3_600_000;
 
 type BackgroundOptions = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };

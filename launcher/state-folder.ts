@@ -47,6 +47,7 @@ export function planePaths(state: string) {
     installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),
     /** The data directory of `cotal manager`. */
     remoteManager: (space: string, name: string) => join(state, "spaces", space, "remote", name),
+    /** The saved settings. Not to be confused with `record`, which describes the running processes. */
     remembered: join(state, "plane.json"),
   } as const;
 }
@@ -84,7 +85,10 @@ export function prepareState(state: string): void {
   }
 }
 
-/** True if Cotal initialised it or all its entries are expected. One known entry proves nothing: `/` contains `run`. */
+/**
+ * Whether Cotal has initialised the directory, or all its entries are expected. A single known entry is not enough,
+ * because `/`, for example, contains `run`.
+ */
 function isStateDirectory(state: string): boolean {
   const entries = existsSync(state) ? readdirSync(state) : [];
   const has = (name: string): boolean => entries.includes(name);

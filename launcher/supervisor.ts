@@ -97,7 +97,7 @@ export function supervise(options: SupervisorOptions): Supervised {
   };
 
   const started = start().then((first) => void watch(first));
-  // A caller that stops the child early never awaits this.
+  // Avoid an unhandled rejection if the caller stops the child without awaiting `started`.
   started.catch(() => undefined);
   return {
     name,

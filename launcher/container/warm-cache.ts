@@ -20,6 +20,7 @@ for (const name of DAEMON_NAMES) {
   process.stderr.write(`cannot load the daemon ${name}\n`);
   process.exitCode = 1;
 }
+// `none` is not a valid argument, so these two exit after loading.
 run("services/trust/main.ts", "none");
 run("services/trust/initialise.ts", "none");
 run("--max-semi-space-size=4", "services/trust/renewer.ts");
