@@ -40,7 +40,8 @@ const Duration = z
   })
   .pipe(z.number().min(1, DURATION_HINT).max(MAX_DURATION_MS, DURATION_HINT));
 
-// YAML scalars arrive as text, so that `model: 4.10` or a channel named 007 is not altered. These two convert them.
+// YAML scalars arrive as text, so that `model: 4.10` or a channel named 007 is not altered.
+// `wholeNumber` and `Flag` convert that text for the fields that are numbers or booleans.
 const wholeNumber = (minimum: number): z.ZodType<number> =>
   z.preprocess(
     (value) => (typeof value === "string" && /^\d[\d_]*$/.test(value) ? Number(value.replaceAll("_", "")) : value),

@@ -18,6 +18,7 @@ export type YamlFile = {
 };
 
 const CHANNEL_FIELDS = new Set(["subscribe", "allowSubscribe", "allowPublish", "quiet", "muted"]);
+/** A line such as `#general:` followed by a more deeply indented line. */
 const KEY_WITH_CHILDREN = /^( *)#\S+: *\n\1 +[^\s#]/;
 const MAX_ALIASES = 200;
 const FIX_HINT = "correct the file and try again";
@@ -62,6 +63,7 @@ function parseSyntax(text: string, file: string, lines: LineCounter): Document {
   }
 }
 
+/** Converts the document to plain data. Numbers and booleans keep their source text, so `4.10` is not read as 4.1. */
 function toValue(document: Document, file: string): unknown {
   try {
     visit(document, {

@@ -22,6 +22,7 @@ export function batchCalls<In, Out>(run: (inputs: In[]) => Promise<Out[]>): (inp
   const schedule = (): void => void setImmediate(() => void runBatch());
   return (input) =>
     new Promise((resolve, reject) => {
+      // Calls stay queued until they settle, so a longer queue means that a batch is already scheduled or running.
       if (queue.push({ input, resolve, reject }) === 1) schedule();
     });
 }

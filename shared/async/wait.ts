@@ -1,3 +1,4 @@
+/** Timers, timeouts and waits that can be aborted. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** About 24.8 days. Node runs a timer with a longer delay immediately. */

@@ -52,14 +52,15 @@ export async function retireBackedUpLifecycles({ ledger, folder, manifest, plan 
   const op = { opId: `restore-${manifest.digest.slice(-26)}`, kind: "retirement" } as const;
   const { bucket } = spaceNames(manifest.space);
   let reserved = 0;
-  const writes = async function* ended(): AsyncGenerator<() => Promise<unknown>> {
+  const writes = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for await (const line of readLines(folder, partFile("records"), Line)) {
       const { key, value } = rowOf(bucket.records, line);
       const row = UidRow.safeParse(value);
-      // Heads are retired below. All other rows are copied.
+      // Heads (`lifecycle.*`) are retired below. All other rows are copied.
       if (!key.startsWith("lifecycle."))
         yield () => ledger.create("records", key, restoredRow(plan, key, value as object));
       if (!row.success) continue;
+      // This row reserves a lifecycle UID, so close that UID's gate for good (invariant 1).
       reserved += 1;
       const gate: GateRow = { state: "retired", generation: 1, op };
       yield () => ledger.create("auth", ledgerKey.gate(row.data.lifecycleUid), gate);
@@ -109,7 +110,7 @@ export async function writeActors(options: AuthorityOptions): Promise<number> {
       return [oldLifecycle, plan.enrolled.get(oldLifecycle)?.uid ?? fresh] as const;
     }),
   );
-  const rows = async function* rows(): AsyncGenerator<() => Promise<unknown>> {
+  const rows = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for (const row of plan.actors) {
       const { secretDigest: _, parent, ...fields } = row;
       const parentUid = parent === undefined ? undefined : uids.get(lifecycleOf(parent));
@@ -131,7 +132,7 @@ const lifecycleOf = (row: { owner: string; actor: string; lifecycleUid: string }
 
 /** Activates each enrolled actor, with consumers that resume at the backed-up positions. */
 export async function enrolAll(options: AuthorityOptions): Promise<void> {
-  const tasks = async function* each(): AsyncGenerator<() => Promise<unknown>> {
+  const tasks = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for (const enrolment of options.plan.enrolled.values()) yield () => enrol(options, enrolment);
   };
   await inParallel(tasks());

@@ -12,9 +12,13 @@ import { isCustomRecordKey } from "../protocol/records/endpoint-records.ts";
 import { type Plan, successor } from "./plan.ts";
 import { currentRows } from "./rows.ts";
 
-/** Launch records are left out, because no spawn continues after a restore. */
+/**
+ * Record kinds for managed agents: their names (`epname`), stored personas and instance authorities. The records of
+ * launches in progress are left out, because no spawn continues after a restore.
+ */
 const MANAGER_KINDS: readonly string[] = ["epname", "personas", "authority"];
 
+/** Record kinds written with the `state-writer` profile, such as checkpoints (`cp`) and their answers. */
 const STATE_KINDS = Object.entries(RECORD_KINDS)
   .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")
   .map(([name]) => name);

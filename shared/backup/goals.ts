@@ -63,9 +63,9 @@ const INTERRUPTED = {
 };
 
 export async function* goalLines(store: NatsConnection, space: string): AsyncGenerator<GoalLine> {
-  const { epf } = spaceNames(space);
-  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(store, epf));
-  for await (const entry of storedMessages(store, epf, Math.max(1, firstSeq), lastSeq)) {
+  const { epf: factStream } = spaceNames(space);
+  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(store, factStream));
+  for await (const entry of storedMessages(store, factStream, Math.max(1, firstSeq), lastSeq)) {
     const ref = parseDecisionSubject(entry.subject);
     if (ref === undefined) continue;
     const decision = parseEntry(DecisionFact, entry);
@@ -111,26 +111,27 @@ async function restoreGoal(
   // A fingerprint covers the caller's lifecycle UID, which the restore may have changed.
   const fingerprint = fingerprintOf({ ...ref, command: request.op.command, target: authz && { mode: authz } }, request);
   await createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller, fingerprint });
-  const stamp = { v: 1, id, fingerprint, sourceSeq, ts: Date.now() } as const;
+  const commonFields = { v: 1, id, fingerprint, sourceSeq, ts: Date.now() } as const;
   const pool = poolOfRoute(decision.route);
   if (pool !== undefined) {
-    const open = {
-      ...stamp,
+    const interrupted = {
+      ...commonFields,
       acceptedAt: decision.ts,
       fencingToken: 0,
       state: "uncertain",
       error: INTERRUPTED,
     } as const;
-    return createFact(facts, workSubject(space, ref, pool), WorkFact, { ...(work ?? open), fingerprint });
+    return createFact(facts, workSubject(space, ref, pool), WorkFact, { ...(work ?? interrupted), fingerprint });
   }
   if (request.goalId === undefined) {
-    const end = effect ?? ({ ...stamp, outcome: "ran", error: INTERRUPTED } as const);
+    const end = effect ?? ({ ...commonFields, outcome: "ran", error: INTERRUPTED } as const);
     return createFact(facts, effectSubject(space, ref), EffectFact, { ...end, caller, fingerprint });
   }
   const goal = { ...ref, goalId: request.goalId };
-  const end = result ?? resultFact(goal.goalId, fingerprint, { state: "uncertain", error: INTERRUPTED }, stamp.ts);
+  const end =
+    result ?? resultFact(goal.goalId, fingerprint, { state: "uncertain", error: INTERRUPTED }, commonFields.ts);
   return Promise.all([
-    createFact(facts, bindSubject(space, goal), BindFact, stamp),
+    createFact(facts, bindSubject(space, goal), BindFact, commonFields),
     createFact(facts, resultSubject(space, goal), ResultFact, { ...end, fingerprint }),
     writeStatusRow(facts, goal, NOT_STARTED, { state: end.state }),
   ]);

@@ -32,7 +32,7 @@ export async function* storedMessages(
   let ahead: Promise<StoredEntry | undefined>[] = [];
   const fill = (): void => {
     while (ahead.length < WINDOW && next <= toSeq) {
-      // A retry runs after `next` has advanced.
+      // Copy the value, because `next` will have advanced by the time that a retry runs.
       const seq = next;
       const read = retryWhileLeaderless(() => leaderGet(nc, stream, seq));
       // The rejection is handled when this read is awaited below.

@@ -82,11 +82,13 @@ export async function planRestore(
     resumeSeqs.set(name, resumeSeq);
     if (part === "task") roles.push(name);
   }
-  const granted = new Set(actors.filter(({ state }) => state === "active").map((row) => key(row, row.lifecycleUid)));
+  const granted = new Set(
+    actors.filter(({ state }) => state === "active").map((row) => lifecycleKey(row, row.lifecycleUid)),
+  );
   const enrolled = new Map<string, Enrolment>();
   for (const head of heads) {
     const { lifecycleUid: previousUid } = head;
-    const oldLifecycle = key(head, previousUid);
+    const oldLifecycle = lifecycleKey(head, previousUid);
     const list = readLists.get(oldLifecycle);
     const dmNext = resumeSeqs.get(dmDurable(head, previousUid));
     const dlvNext = resumeSeqs.get(dlvDurable(head, previousUid));
@@ -96,6 +98,7 @@ export async function planRestore(
       !CHAT_ACTOR.test(head.actor) &&
       gates.get(ledgerKey.gate(previousUid)) === "open" &&
       (manifest.auth === "static" || granted.has(oldLifecycle));
+    // `durables` says that the lifecycle has an inbox.
     if (!isActive || list?.row.durables !== true || dmNext === undefined || dlvNext === undefined) continue;
     const principal = { owner: head.owner, actor: head.actor };
     const uid = newUidInSameGroup(principal, oldLifecycle, manifest.groups, random);
@@ -104,13 +107,13 @@ export async function planRestore(
   return { enrolled, heads, actors, roles };
 }
 
-const key = (principal: Principal, uid: string): string => `${dotForm(principal)}.${uid}`;
+const lifecycleKey = (principal: Principal, uid: string): string => `${dotForm(principal)}.${uid}`;
 
 function newUidInSameGroup(principal: Principal, oldLifecycle: string, groups: number, random: RandomBytes): string {
   const group = groupOf(oldLifecycle, groups);
   for (;;) {
     const uid = generateLifecycleUid(random);
-    if (groupOf(key(principal, uid), groups) === group) return uid;
+    if (groupOf(lifecycleKey(principal, uid), groups) === group) return uid;
   }
 }
 

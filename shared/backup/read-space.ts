@@ -63,8 +63,9 @@ export type BackupOptions = {
 };
 
 /**
- * Keys to back up from the ledger. Credentials, sessions and evidence are omitted. In this order, no saved frontier
- * belongs to a head that is saved as active, and every saved head has its UID row.
+ * Keys to back up from the ledger. Credentials, sessions and evidence are omitted. The order matters while writes
+ * continue: frontiers, which a retirement writes, come before heads (`lifecycle`), so that no saved frontier belongs to
+ * a head that is saved as active. UID rows come after heads, so that every saved head has one.
  */
 const LEDGER_FILTERS: Partial<Record<Rows, readonly string[]>> = {
   auth: ["actor.>", "gate.>"],
@@ -84,7 +85,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     return file;
   };
   await write(SERVING_FILE, servingLines(nc, space));
-  // Before the posts, so that the backup includes the position from which each wait reads.
+  // Save runs before posts, so that the saved posts reach the sequence from which each waiting step reads.
   await write(WORKFLOWS_FILE, workflowLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;

@@ -210,6 +210,7 @@ function gapSubject(space: string, part: Content): string {
     case "task":
       return subjects.svc("hole", placeholder);
     case "dlv":
+      // A lifecycle UID has at least 26 characters.
       return subjects.dlv(placeholder, "hole".repeat(7).slice(0, 26));
   }
 }

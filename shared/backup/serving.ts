@@ -24,16 +24,17 @@ import { verificationFailed } from "./verify.ts";
 export const SERVING_FILE = "serving.jsonl";
 
 export async function* servingLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
-  const { srv } = spaceNames(space);
-  const state = await retryWhileLeaderless(() => streamState(nc, srv)).catch((error: unknown) => {
+  const { srv: stream } = spaceNames(space);
+  const state = await retryWhileLeaderless(() => streamState(nc, stream)).catch((error: unknown) => {
     // A space that an earlier version still runs has no such stream.
     if (!isCode(error, ErrorCode.NotFound)) throw error;
   });
-  const commit: Line[] = [];
-  for await (const entry of storedMessages(nc, srv, 1, state?.lastSeq ?? 0)) {
-    commit.push(lineOf(entry));
+  // Lines are held back until their atomic batch is complete (invariant 1).
+  const batch: Line[] = [];
+  for await (const entry of storedMessages(nc, stream, 1, state?.lastSeq ?? 0)) {
+    batch.push(lineOf(entry));
     const isMidBatch = entry.headers?.has(Header.BatchId) === true && !entry.headers.has(Header.BatchCommit);
-    if (!isMidBatch) yield* commit.splice(0);
+    if (!isMidBatch) yield* batch.splice(0);
   }
 }
 
@@ -52,6 +53,7 @@ export async function restoreServing(
     saved.messages,
   );
   const restored = digestMessages(restoredMessages(nc, spec.name));
+  // Iterating computes the digest.
   for await (const _ of restored.messages);
   if (restored.written().sha256 !== saved.written().sha256)
     throw verificationFailed(`the content of ${spec.name} differs from what was written`);

@@ -57,7 +57,7 @@ export async function verifyRestore(options: VerifyRestoreOptions): Promise<void
     names.dlv,
     new Map(enrolments.map((enrolment) => [dlvDurable(enrolment.principal, enrolment.uid), enrolment.dlvNext])),
   );
-  const checks = async function* lives(): AsyncGenerator<() => Promise<void>> {
+  const checks = async function* (): AsyncGenerator<() => Promise<void>> {
     for (const enrolment of enrolments) yield () => verifyLifecycle(options.ledger, enrolment);
   };
   await inParallel(checks());

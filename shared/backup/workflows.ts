@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A run's row is saved before its program, records and journal, so those include everything that the row refers to.
- * 2. A restored run has no admission and is paused, because any steps that it took after the backup will repeat.
+ * 2. An unfinished run is restored as paused, because any steps that it took after the backup will repeat. Every
+ *    admission moves to a `restored` key, where it grants nothing.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { isCode } from "../broker/errors.ts";
@@ -24,13 +25,13 @@ import type { Plan } from "./plan.ts";
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
 export async function* workflowLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
-  const { bucket, wfj } = spaceNames(space);
+  const { bucket, wfj: journalStream } = spaceNames(space);
   if (!(await hasWorkflows(nc, bucket.workflow))) return;
   for (const filter of workflowKey.families) yield* rowLines(nc, bucket.workflow, filter);
   for (const kind of RUN_RECORD_KINDS) yield* rowLines(nc, bucket.records, runRecordKey(kind, ">"));
   yield* rowLines(nc, bucket.admission, ">");
-  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, wfj));
-  for await (const entry of storedMessages(nc, wfj, Math.max(1, firstSeq), lastSeq)) yield lineOf(entry);
+  const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, journalStream));
+  for await (const entry of storedMessages(nc, journalStream, Math.max(1, firstSeq), lastSeq)) yield lineOf(entry);
 }
 
 /** A space that an earlier version is still serving has no such bucket. */
@@ -58,7 +59,7 @@ export async function restoreWorkflows(
   plan: Plan,
 ): Promise<void> {
   if (!manifest.files.some(({ name }) => name === WORKFLOWS_FILE)) return;
-  const { bucket, wfj } = spaceNames(manifest.space);
+  const { bucket, wfj: journalStream } = spaceNames(manifest.space);
   const { append } = createWriter({ nc });
   const newUids = new Map([...plan.enrolled.values()].map(({ previousUid, uid }) => [previousUid, uid]));
   const withNewStarter = <Row extends { starterUid: string }>(row: Row): Row => ({
@@ -77,12 +78,13 @@ export async function restoreWorkflows(
     if (name === undefined) {
       const activation = Activation.safeParse(value).data;
       if (activation !== undefined) fencingTokens.set(activation.run, activation.fencingToken);
-      await append(wfj, subject, data);
+      await append(journalStream, subject, data);
       continue;
     }
     const [run, admission] = [RunRow.safeParse(value).data, Admission.safeParse(value).data];
     const target = admission === undefined ? subject : kvKey(name, admissionKey("restored", admission.runId));
     const schedule = ScheduleRow.safeParse(value).data;
+    // Run rows are written last, once the journal's fencing tokens are known. Only a key's last value counts.
     runs.delete(subject);
     if (run === undefined)
       await append(bucketStream(name), target, schedule ? encodeJson(withNewStarter(schedule)) : data);

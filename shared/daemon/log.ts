@@ -95,7 +95,7 @@ export type LimitedWrite = (key: string, level: WrittenLevel, message: string, f
 
 /**
  * Limits errors that a peer can trigger repeatedly. Writes the first line for a key, counts the rest of that window,
- * and reports the count with the next line. Memory and output stay bounded however many keys there are.
+ * and adds the count to the next line as `omitted`. Memory and output stay bounded for any number of keys.
  */
 export function limitRepeats(log: Log, limit: RepeatLimit = {}): LimitedWrite {
   const { windowMs = 60_000, maxKeys = 256, now = () => performance.now() } = limit;

@@ -83,7 +83,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   const registry = new Registry();
   if (processMetrics) collectDefaultMetrics({ register: registry });
 
-  function base<L extends LabelName>(kind: MetricKind, spec: MetricSpec<L>) {
+  function prepare<L extends LabelName>(kind: MetricKind, spec: MetricSpec<L>) {
     checkName(kind, spec.name, prefix);
     if (registry.getSingleMetric(spec.name) !== undefined) throw invalidMetric(spec.name, "is already registered");
     const labelNames = [...(spec.labels ?? [])];
@@ -92,29 +92,29 @@ export function createMetrics(options: MetricsOptions): Metrics {
       throw invalidMetric(spec.name, `has the label ${unknownLabel}, which is not in LABEL_NAMES`);
     return {
       config: { name: spec.name, help: spec.help, labelNames, registers: [registry] },
-      bound: boundValues(labelNames, maxLabelValues),
+      limitLabels: boundValues(labelNames, maxLabelValues),
     };
   }
 
   return {
     prefix,
     counter: (spec) => {
-      const { config, bound } = base("counter", spec);
+      const { config, limitLabels } = prepare("counter", spec);
       const counter = new Counter(config);
-      return { inc: (labels, by = 1) => counter.inc(bound(labels), by) };
+      return { inc: (labels, by = 1) => counter.inc(limitLabels(labels), by) };
     },
     gauge: (spec) => {
-      const { config, bound } = base("gauge", spec);
+      const { config, limitLabels } = prepare("gauge", spec);
       const gauge = new Gauge(config);
       return {
-        set: (labels, value) => gauge.set(bound(labels), value),
-        remove: (labels) => gauge.remove(bound(labels)),
+        set: (labels, value) => gauge.set(limitLabels(labels), value),
+        remove: (labels) => gauge.remove(limitLabels(labels)),
       };
     },
     histogram: (spec) => {
-      const { config, bound } = base("histogram", spec);
+      const { config, limitLabels } = prepare("histogram", spec);
       const histogram = new Histogram({ ...config, buckets: [...(spec.buckets ?? SECONDS_BUCKETS)] });
-      return { observe: (labels, value) => histogram.observe(bound(labels), value) };
+      return { observe: (labels, value) => histogram.observe(limitLabels(labels), value) };
     },
     text: () => registry.metrics(),
     contentType: registry.contentType,
@@ -126,14 +126,14 @@ function boundValues<L extends LabelName>(names: readonly L[], max: number): (la
   const seen = new Map(names.map((name) => [name, new Set<string>()]));
   return (labels) => {
     // Filled key by key below: every name of L is in `names`.
-    const out = {} as Record<L, string>;
+    const bounded = {} as Record<L, string>;
     for (const [name, values] of seen) {
       const value = labels[name];
       const hasRoom = !values.has(value) && values.size < max;
       if (hasRoom && value.length <= MAX_LABEL_LENGTH && redactText(value) === value) values.add(value);
-      out[name] = values.has(value) ? value : OTHER;
+      bounded[name] = values.has(value) ? value : OTHER;
     }
-    return out;
+    return bounded;
   };
 }
 

@@ -36,7 +36,7 @@ export function isAlive(identity: ProcessIdentity): boolean {
   const current = identify(identity.pid);
   if (current?.boot !== identity.boot) return false;
   if (current.start === identity.start) return true;
-  // A launcher of the first release recorded local time.
+  // The first release stored start times from `ps` in local time and language, not in UTC, so try that format too.
   return process.platform !== "linux" && startFromPs(identity.pid, {}) === identity.start;
 }
 
@@ -87,10 +87,11 @@ function readStartTime(pid: number): string | undefined {
   }
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   const state = fields[STATE_FIELD];
+  // Z is a zombie and X a dead process.
   return state === "Z" || state === "X" ? undefined : fields[START_FIELD];
 }
 
-/** `ps` prints local time in the user's language by default, which would change the identity of a running process. */
+/** Reads a start time with `ps`. `format` fixes the time zone and language, so that every caller gets the same text. */
 export function startFromPs(pid: number, format: NodeJS.ProcessEnv = { TZ: "UTC", LC_ALL: "C" }): string | undefined {
   try {
     const env = { ...process.env, ...format };

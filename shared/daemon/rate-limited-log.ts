@@ -20,8 +20,8 @@ export function createLogLimiter(perMinute: number, now: () => number): LogLimit
       return;
     }
     written += 1;
-    const missed = leftOut;
+    const dropped = leftOut;
     leftOut = 0;
-    write(missed === 0 ? {} : { leftOut: missed });
+    write(dropped === 0 ? {} : { leftOut: dropped });
   };
 }

@@ -40,11 +40,12 @@ const RULES: readonly Rule[] = [
 ];
 
 export function redactText(text: string): string {
-  let out = text;
-  for (const { pattern: shape, replacement } of RULES) {
-    out = typeof replacement === "string" ? out.replace(shape, replacement) : out.replace(shape, replacement);
+  let safe = text;
+  for (const { pattern, replacement } of RULES) {
+    // The branches are the same, but TypeScript needs them to choose an overload of `replace`.
+    safe = typeof replacement === "string" ? safe.replace(pattern, replacement) : safe.replace(pattern, replacement);
   }
-  return out;
+  return safe;
 }
 
 /** Redacts, then truncates (invariant 3). */
@@ -107,14 +108,14 @@ function ownEntries(value: object): [string, unknown][] {
 }
 
 function scrubEntries(entries: readonly (readonly [unknown, unknown])[], depth: number): Record<string, unknown> {
-  const out: Record<string, unknown> = {};
+  const scrubbed: Record<string, unknown> = {};
   for (const [rawKey, entry] of entries) {
     const key = safeText(String(rawKey), 128);
     // Booleans and empty values reveal nothing, and `secret: false` is useful to see.
     const isHarmless = entry === undefined || entry === null || typeof entry === "boolean";
-    out[key] = SECRET_KEY.test(key) && !isHarmless ? REDACTED : scrub(entry, depth + 1);
+    scrubbed[key] = SECRET_KEY.test(key) && !isHarmless ? REDACTED : scrub(entry, depth + 1);
   }
-  return out;
+  return scrubbed;
 }
 
 /** A JWT is two or three base64url parts that begin with `eyJ` (`{"` in base64url). */

@@ -12,8 +12,8 @@ import { LIFETIME_LIMIT } from "../trust/lifetimes.ts";
 /** Builds a schema from a function that returns `undefined` for invalid input. */
 function schemaFrom<T>(expected: string, read: (value: unknown) => T | undefined): z.ZodType<T> {
   return z.unknown().transform((value, context): T => {
-    const out = read(value);
-    if (out !== undefined) return out;
+    const parsed = read(value);
+    if (parsed !== undefined) return parsed;
     context.addIssue({ code: "custom", message: `expected ${expected}` });
     return z.NEVER;
   });

@@ -6,7 +6,7 @@ import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
 import { clip, formatList, formatObject } from "./format.ts";
 import { type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";
 
-/** Clients commonly time a call out after 60 s, and a model would then spawn a second agent. */
+/** Below the 60 s after which MCP clients commonly give up. After a timeout, a model would spawn a second agent. */
 const MAX_WAIT_MS = 45_000;
 
 const allowed = ({ capabilities }: AgentPermissions): boolean => capabilities.includes(CapabilityName.Spawn);

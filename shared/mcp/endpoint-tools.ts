@@ -53,7 +53,7 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
     input: z.object({
       endpoint: z.string(),
       command: z.string(),
-      // Several model APIs reject or empty an object parameter that declares no properties.
+      // Declared as text, because several model APIs reject or empty an object parameter that declares no properties.
       args: z
         .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
         .optional()

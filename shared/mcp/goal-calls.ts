@@ -1,4 +1,7 @@
-/** The part of `cotal_invoke` that handles actions. A tool call must return soon, so the model can come back to a goal. */
+/**
+ * The part of `cotal_invoke` that handles actions. A tool call must return soon, so for an unfinished goal it returns
+ * the goal's id, with which the model can call again.
+ */
 import { isCode } from "../broker/errors.ts";
 import { goalFailure } from "../client/goals/handle.ts";
 import { isFinal } from "../client/goals/notices.ts";
@@ -12,7 +15,7 @@ import { formatObject } from "./format.ts";
 /** Well below the 60 seconds after which MCP clients usually give up. */
 const WAIT_MS = 25_000;
 
-/** Returns `undefined`, without sending anything, for a command that must be called instead. */
+/** Returns `undefined`, without sending anything, if the command is not an action and so must be called directly. */
 export async function submitIfAction(
   session: Session,
   ...request: Parameters<Session["submit"]>
@@ -25,7 +28,7 @@ export async function submitIfAction(
   }
 }
 
-/** Cancels or resumes the goal if `command` says so, and then waits for it again. */
+/** Cancels the goal, resumes it with `value` and waits, or only waits, depending on `command`. */
 export async function continueGoal(goal: Goal, command: string, value: unknown, signal: AbortSignal): Promise<string> {
   if (command === GoalCommand.Cancel) return formatObject({ goal: goal.id, state: (await goal.cancel()).state });
   if (command !== GoalCommand.Resume) return awaitGoal(goal, signal);

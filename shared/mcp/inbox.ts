@@ -30,6 +30,7 @@ export type BatchInbox = {
   readonly release: () => void;
 };
 
+/** One line of a message. `last` marks the message's final line. */
 type Entry = { readonly item: InboxItem; readonly line: string; readonly last: boolean };
 
 const MAX_QUEUED_LINES = 5000;
@@ -60,6 +61,7 @@ export function createBatchInbox(session: Session, isOnline: () => boolean): Bat
   };
   const isConfirmedEmpty = (): boolean => {
     const { dm, durable, role } = session.inboxState();
+    // `durable` is the consumer of copies of posts, which an open space does not have.
     const states = [dm, session.me.mode === "open" ? "ok" : durable, session.me.role === undefined ? "ok" : role];
     return isOnline() && states.every((state) => state === "ok") && session.waiting().length === 0;
   };

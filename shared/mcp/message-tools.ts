@@ -8,7 +8,7 @@ import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts"
 import { type Tool, defineTool, isNotObserver } from "./tool.ts";
 
 const DEFAULT_LIMIT = 20;
-/** Clients commonly time a call out after 60 s. */
+/** Below the 60 s after which MCP clients commonly give up. */
 const MAX_WAIT_SECONDS = 45;
 
 const Text = z.string().min(1);

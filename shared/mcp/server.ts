@@ -25,9 +25,9 @@ const INSTRUCTIONS =
 export type AgentSource = {
   /** Default: `TOOLS`. */
   readonly tools?: readonly Tool[];
-  /** Replaces the instructions for an agent that polls its inbox. */
+  /** Replaces the default instructions, which tell the agent to poll its inbox. */
   readonly instructions?: string;
-  /** Returns the connected agent, or rejects with the reason why there is none. */
+  /** Returns the connected agent, or rejects with the reason. `refresh` first looks up its permissions again. */
   readonly agent: (options: { readonly refresh: boolean }) => Promise<Agent>;
   /** Calls `listener` on permission updates. Resolves after the first call, or when the lookup fails or times out. */
   readonly watchPermissions: (listener: (permissions: AgentPermissions) => void) => Promise<void>;

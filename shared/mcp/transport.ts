@@ -10,7 +10,7 @@ export class ConfirmingTransport extends StdioServerTransport {
   readonly #output: Writable;
   readonly #onClosed: () => void;
   readonly #unwritten = new Map<RequestId, Settle>();
-  /** Recent responses, kept in case a cancellation is already on its way: the client then ignores the response. */
+  /** Recent responses. If a cancellation arrives for one, the client has ignored it, and it counts as undelivered. */
   readonly #written = new LRUCache<RequestId, Settle>({ max: 16, ttl: 10_000 });
 
   constructor(input: Readable, output: Writable, onClosed: () => void) {

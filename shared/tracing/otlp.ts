@@ -25,7 +25,8 @@ const KINDS = { internal: SpanKind.INTERNAL, client: SpanKind.CLIENT, server: Sp
 type OnError = (error: CotalError) => void;
 
 export function createOtlpTracer(service: string, protocol: OtlpProtocol, onError: OnError): Tracer {
-  // The SDK cannot resume a span. So one provider chooses ids and samples, and another exports under those ids.
+  // A span may end in another process, but the SDK cannot resume one. So `sampling` only chooses ids and samples, and
+  // `exporting` creates the span once it has ended. `record` sets `ids` to make `exporting` reuse the chosen ids.
   const sampling = new BasicTracerProvider().getTracer(manifest.name);
   let ids = { traceId: "", spanId: "" };
   const provider = new BasicTracerProvider({
