@@ -1,4 +1,7 @@
-/** Decides whether a side of an attach session, or a handle's holder, may connect. See `../edge/key-admission.ts`. */
+/**
+ * Decides whether a side of an attach session, or a handle's holder, may connect, and with which permissions. The auth
+ * callout calls this through `../edge/key-admission.ts`.
+ */
 import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
 import type { HolderScope } from "../../../shared/grants/row.ts";
 import { requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
@@ -17,17 +20,19 @@ import type { Claimed, KeyAdmissionOptions, KeyLogin } from "../edge/key-admissi
 import { authorizeChain, requireCredential } from "./parties.ts";
 
 type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
-  /** Whom the connection is recorded under. */
+  /** The actor whose grant is checked, and under whom the connection is recorded. */
   readonly actor: SessionRow["holder"];
   readonly view: ViewClaim;
 };
 
+/** For these logins, the sentinel's `instanceId` is the lifecycle UID of the client that is connecting. */
 export async function delegatedLogin(
   options: KeyAdmissionOptions,
   { instanceId: uid, userKey }: Claimed,
 ): Promise<KeyLogin> {
   const { space, ledger, authority } = options;
   const { holderPrincipal, sourceChain, exp } = await requireCredential(ledger, uid, userKey);
+  // The last entry names the session or handle that the credential was issued for.
   const source = sourceChain.at(-1) ?? "";
   const scope = { space, holder: callerOf({ id: holderPrincipal, lifecycleUid: uid }), inboxNonce: userKey };
   const login = await (source.startsWith(sessionKey("")) ? sessionLogin : handleLogin)(options, source, scope);

@@ -1,6 +1,6 @@
 /**
- * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. Both work only
- * while this process is the authority plane.
+ * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. The commands
+ * and the sweep work only while this process is the authority plane.
  */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
@@ -28,6 +28,7 @@ const MAX_RATE_KEYS = 10_000;
 export function startDelegation(scope: SpaceScope, deps: DelegationDeps): HandlerTable {
   const { log } = scope;
   void sweepUntilStopped(deps, log, stopSignal(scope));
+  // Rejects every caller but the manager daemon, and runs calls with the same key (second argument) one at a time.
   const forManager = restrictTo(deps, EndpointName.Manager);
   const keyFor = createHandleKeys(deps);
   const admit = rateLimiter(deps);
@@ -73,6 +74,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   });
 }
 
+/** The returned function throws if the caller exceeds `RATE`, or if this process is not the authority plane. */
 function rateLimiter(deps: DelegationDeps): (caller: Pick<Caller, "uid">, action: string) => Promise<void> {
   const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
   return ({ uid }, action) => {

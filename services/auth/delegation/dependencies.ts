@@ -21,7 +21,7 @@ export type DelegationDeps = PlaneDeps & {
   readonly sentinel: (holder: Caller, userKey: string, expires: number) => string;
 };
 
-/** Each write has its own connection, because the one that admits clients must not write sessions (§10). */
+/** Opens a connection per write, because the connection that admits clients must not write session rows (§10). */
 export function sessionWriter(space: string, connect: () => Promise<Connection>): DelegationDeps["writeSession"] {
   const { sessions } = spaceNames(space).bucket;
   return async (row, revision) => {

@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. A new handle passes the same verification as a presented one before it is returned.
- * 2. A redemption is indexed under every handle of its chain, and fenced by their gates (`credentials/derived.ts`).
+ * 2. A redeemed credential is indexed under every handle of its chain, so revoking any of those handles revokes it,
+ *    even during the redemption (`shared/ledger/credentials/derived.ts`).
  * 3. A revocation returns only once the connections of all descendants are confirmed closed. It is safe to repeat.
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
@@ -202,6 +203,7 @@ async function assertMayRevoke(
   throw denied("you neither issued nor hold this handle", "ask its issuer or the operator to revoke it");
 }
 
+/** Removes a handle from the `handle-list` of its chain's first issuer and of every holder in the chain. */
 async function unlist(deps: DelegationDeps, source: string): Promise<void> {
   const chain = await readChain(deps.ledger, source);
   const lender = chain && (await readAnchor(deps.ledger, chain[0].issuer.keyId))?.lifecycleUid;

@@ -110,7 +110,10 @@ async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, m
   throw notExecuted(ErrorCode.Unavailable, "the agent's manager is starting or has restarted", "try again shortly");
 }
 
-/** For either party or the operator. Does nothing if the session is unknown, closed, or not on the manager `servedBy`. */
+/**
+ * Either party or the operator may close a session. Does nothing if the session is unknown or already closed, or if
+ * `servedBy` is given and another manager instance serves the session.
+ */
 export async function closeSession(
   deps: DelegationDeps,
   { principal, uid }: Caller,
@@ -163,6 +166,7 @@ const credentialsOf = (
   ...issuers.map((uid) => [uid, credentials.serving] as const),
 ];
 
+/** Records the final state, revokes both credentials, closes their connections and removes the list entry. */
 async function finish(deps: DelegationDeps, entry: Delegation, state: FinalState): Promise<void> {
   const { ledger } = deps;
   const { source } = entry;

@@ -9,10 +9,11 @@ import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
 
-/** How long a key is used. Its anchor also covers the lifetime of the last artifact that it signs. */
+/** How long a key may sign. Its trust anchor stays valid longer, until the last artifact that it signed expires. */
 const SIGNING_SECONDS = 86_400;
 const MAX_CACHED_KEYS = 1000;
 
+/** `names` are the endpoints that the key may sign for. `artifactSeconds` is the maximum lifetime of what it signs. */
 type KeyUse = { readonly role: AnchorRole; readonly names: string[]; readonly artifactSeconds: number };
 
 export function certifyKey(

@@ -41,8 +41,8 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
     await assertHoldsPlane(deps);
     return retryLedgerConflicts(deps, run);
   };
-  /** Waits for `work`, and meanwhile disconnects the agents that the change leaves with more than their spawner. */
-  const withAgents = async <T>({ owner }: Principal, work: Promise<T>): Promise<T> =>
+  /** Waits for `work`, and meanwhile disconnects managed agents that now have more permissions than their parent. */
+  const alsoDisconnectAgents = async <T>({ owner }: Principal, work: Promise<T>): Promise<T> =>
     (await Promise.all([work, disconnectExcessAgents(deps, owner)]))[0];
   return {
     grant: async (grant) => {
@@ -51,11 +51,11 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
       );
       return narrowed === undefined
         ? actor
-        : { ...actor, narrowing: await withAgents(actor, enforceNarrowing(deps, narrowed)) };
+        : { ...actor, narrowing: await alsoDisconnectAgents(actor, enforceNarrowing(deps, narrowed)) };
     },
     narrow: async (who, lists) => {
       const { actor, narrowed } = await writeAsPlaneHolder(() => narrowOnce(deps, who, lists));
-      return { ...actor, narrowing: await withAgents(who, enforceNarrowing(deps, narrowed)) };
+      return { ...actor, narrowing: await alsoDisconnectAgents(who, enforceNarrowing(deps, narrowed)) };
     },
     revoke: async (who) => {
       const narrowed = await writeAsPlaneHolder(() => revokeOnce(deps, who));
@@ -63,13 +63,13 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
       // Waiting for the delivery service is slow, so it is outside the retry loop. New connections are already denied.
       const [copies, retirement] = await Promise.all([
         awaitCopyRemoval(deps, narrowed),
-        withAgents(who, tryActorRetirement(deps, who, uid)),
+        alsoDisconnectAgents(who, tryActorRetirement(deps, who, uid)),
       ]);
       return { uid, copies, ...retirement };
     },
     retire: async (who, uid) => {
       await writeAsPlaneHolder(() => revokeIfCurrent(deps, who, uid));
-      return withAgents(who, retireRevoked(deps, who, uid));
+      return alsoDisconnectAgents(who, retireRevoked(deps, who, uid));
     },
     retireRevoked: (who, uid) => retireRevoked(deps, who, uid),
     takeOver: async (who, uid, epoch) => {
@@ -107,7 +107,7 @@ async function list(
 /** `narrowed` is set if the new grant removed a permission. */
 type GrantResult = { readonly actor: ActorRow; readonly narrowed: NarrowedAcl | undefined };
 
-/** Throws `conflict` if the actor row is no longer `found`. */
+/** `found` is the actor row as the caller read it. Throws `conflict` if the row has changed since. */
 export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorRow> | undefined): Promise<GrantResult> {
   const who = principal(grant.owner, grant.actor);
   if (!DERIVED_OWNER_TOKEN.test(who.owner) || deps.isReservedOwner(who.owner)) {

@@ -47,7 +47,7 @@ export type EnrolledActor = {
   readonly rootExpires: number;
 };
 
-/** The row revisions that a successful `check` read. Callers pass this `stamp` unchanged to `recheck`. */
+/** The row revisions that a successful `check` read. It returns them as `stamp`, to pass unchanged to `recheck`. */
 export type CheckSnapshot = {
   readonly act: BearerAct;
   readonly actorRevision: number;

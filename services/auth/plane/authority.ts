@@ -11,7 +11,7 @@ import { createRecordConnect } from "./record-connect.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import { chooseView } from "./views.ts";
 
-/** `read` is used for the checks of a login. */
+/** If `read` is given, bearer checks use it instead of `deps.ledger.read`, so they can use a cheaper connection. */
 export function createAuthority(deps: PlaneDeps, read?: PlaneDeps["ledger"]["read"]): Authority & ActorAdministration {
   const enqueue = createKeyedTaskQueue();
   return {

@@ -9,7 +9,8 @@
  * 2. `recheck` normally only compares the revisions of the rows that `check` read from the auth bucket (§13.1). That is
  *    enough because a retirement writes to that bucket first. It repeats the whole check if a revision differs, or if
  *    the token has a view, since views also depend on other buckets.
- * 3. `readReservation` throws for a UID reserved for a service. Other ("ordinary") UIDs stay so, and are cached.
+ * 3. A UID that is reserved for a service is rejected (`readReservation` throws). Any other reserved UID is "ordinary".
+ *    That never changes, so the result is cached.
  * 4. The endpoint commands that the grant allows are looked up last. If an endpoint registers after that, the actor
  *    stays connected and gets its commands at the next connect.
  */

@@ -82,6 +82,7 @@ export type Claim = {
 export class ScansFailingError extends Error {}
 
 const RETRY_MS = pollInterval(2000);
+/** How many retry intervals a process waits after its scans failed, so that a standby can claim the plane first. */
 const HANDOVER_POLLS = 3;
 const RECONNECT_POLL_MS = 100;
 
@@ -124,7 +125,7 @@ export function maintainClaim(deps: ClaimDeps): Claim {
         if (end?.kind === "lost" && end.cause instanceof ScansFailingError) polls = HANDOVER_POLLS;
       } catch (cause) {
         report({ kind: "failed", cause });
-        // The timeout was delay enough.
+        // The failed request has already waited for its timeout, so retry at once.
         if (isCode(cause, ErrorCode.DeadlineExceeded)) polls = 0;
       }
       await pause(polls * (deps.retryMs ?? RETRY_MS), stopping.signal);

@@ -20,12 +20,12 @@ export async function disconnectHolders(
   { endConnections }: Pick<PlaneDeps, "endConnections">,
   holders: readonly Principal[],
 ): Promise<void> {
-  const results = await Promise.all(holders.map(async (who) => ({ p: who, isConfirmed: await endConnections(who) })));
+  const results = await Promise.all(holders.map(async (who) => ({ who, isConfirmed: await endConnections(who) })));
   const unconfirmed = results.find(({ isConfirmed }) => !isConfirmed);
   if (unconfirmed === undefined) return;
   throw notExecuted(
     ErrorCode.Unavailable,
-    `cannot confirm that ${dotForm(unconfirmed.p)}, which held a revoked credential, was disconnected`,
+    `cannot confirm that ${dotForm(unconfirmed.who)}, which held a revoked credential, was disconnected`,
     "try again when the delivery service is running",
   );
 }

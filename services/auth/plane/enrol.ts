@@ -6,8 +6,8 @@
  * 1. The lifecycle UID comes from the actor row and has exactly one activation operation (`activation.ts`).
  * 2. Only a new lifecycle needs the authority plane. Other processes forward its activation there (`forwarding.ts`).
  * 3. A grant can change during activation, so it is checked again after the head and ACL row are written and before
- *    the gate opens. That check catches an earlier revocation or narrowing. A later one finds those rows and updates
- *    them itself.
+ *    the gate opens. That check catches a revocation or narrowing that came before it. A revocation or narrowing that
+ *    comes after it finds the head and ACL row, and updates them itself.
  * 4. An owner's new actors are created one at a time, so concurrent requests cannot exceed the limit.
  */
 import { createHash, timingSafeEqual } from "node:crypto";

@@ -91,10 +91,10 @@ export function createForwardingHandlers(deps: ChatDeps): ForwardingHandlers {
     throw notExecuted(ErrorCode.PermissionDenied, `${dotForm(who)} is not the auth service`, "sign in at the exchange");
   };
   return {
-    enrol: async (caller, { owner, actor, ...who }) => {
+    enrol: async (caller, { owner, actor, ...signIn }) => {
       await assertAuthCaller(caller);
       const alias = principal(owner, actor);
-      await enqueue(dotForm(alias), () => enrolForwarded(deps, enqueue, alias, who));
+      await enqueue(dotForm(alias), () => enrolForwarded(deps, enqueue, alias, signIn));
     },
     chatOpen: async (caller, request) => {
       await assertAuthCaller(caller);

@@ -126,7 +126,7 @@ export async function selectManager(
   return { ok: false, refusal: own.length > 0 ? SelectionRefusal.OwnUnavailable : SelectionRefusal.None };
 }
 
-/** Whether this process of a manager, remote or not, may serve the owner's attach sessions. */
+/** Whether this instance and epoch of a manager, remote or not, may serve the owner's attach sessions. */
 export async function isServing(
   deps: ManagerDeps,
   owner: string,

@@ -20,6 +20,7 @@ import { finishActorRetirement } from "./retire.ts";
 export type UnfinishedOperation = Principal & GateOperation & { readonly lifecycleUid: string };
 
 export type UnfinishedOperationPage = {
+  /** The unfinished operations. */
   readonly held: readonly UnfinishedOperation[];
   /** Keys of rows that are corrupt or whose actor is unknown. */
   readonly unreadable: readonly string[];
@@ -51,6 +52,7 @@ async function retiringHeads({ ledgerPage }: Deps, from?: number): Promise<Unfin
   });
 }
 
+/** `free` means that the row shows no unfinished operation. */
 type Classification = UnfinishedOperation | "free" | "unreadable";
 
 async function classifyPage(

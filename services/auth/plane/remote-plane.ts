@@ -15,6 +15,7 @@ export type OpenChatInput = Pick<ChatHolderRow, "owner" | "holderHash"> & {
 
 /** A client for the instance that holds the plane. Its methods throw that instance's errors. */
 export type RemotePlane = {
+  /** Creates the actor row if necessary, and activates its lifecycle. */
   readonly begin: (who: Principal, signIn: ForwardedSignIn) => Promise<void>;
   readonly openChat: (request: OpenChatInput) => Promise<ChatSession>;
 };

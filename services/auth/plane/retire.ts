@@ -58,7 +58,10 @@ export async function startActorRetirement(
   });
 }
 
-/** Closes the connections of a lifecycle whose gate is frozen, its instances, sessions and handles. Reports what remains. */
+/**
+ * Closes the connections of a lifecycle whose gate is frozen, including those of the endpoint instances that it hosts,
+ * its attach sessions and its handles. Reports any connections that remain.
+ */
 export async function disconnectLifecycle(deps: PlaneDeps, who: Principal, uid: string): Promise<PrincipalConnections> {
   // `generation` counts how often the gate has opened. If it never has, no credential was issued.
   const gate = await readGate(deps.ledger, uid);

@@ -1,5 +1,5 @@
 /**
- * Checks that an actor may connect to a session that a manager has opened for it (the `session-caller` view; §10,
+ * Checks that an actor may connect to an attach session that a manager opened for it (the `session-caller` view; §10,
  * §13.6). This is unrelated to chat sessions. The session has a row in the `sessions` bucket. The manager gives the
  * actor (the holder) a signed "session grant". What the actor presents must match the stored row.
  */

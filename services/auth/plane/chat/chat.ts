@@ -11,9 +11,9 @@ import type { OpenChatInput } from "../remote-plane.ts";
 export type Chat = {
   readonly open: (request: OpenChatInput) => Promise<ChatSession>;
   /** Finds a session's holder row by its owner and the hash of its secret. Throws `not-found` if there is none. */
-  readonly holder: (name: ChatHolderKey) => Promise<ChatHolderRow>;
+  readonly holder: (key: ChatHolderKey) => Promise<ChatHolderRow>;
   readonly bearer: (holder: ChatHolderRow, idTokenExpires: number) => Promise<ChatBearer>;
-  readonly retire: (name: ChatHolderKey) => Promise<RetiredChat>;
+  readonly retire: (key: ChatHolderKey) => Promise<RetiredChat>;
 };
 
 /** Opens the session locally, or forwards the request to the process that holds the authority plane. */
@@ -27,12 +27,12 @@ export function createChat(deps: ChatDeps, signer: ChatSigner): Chat {
   return {
     // Concurrent opens would conflict on the owner's quota row, so queue them.
     open: (request) => enqueue(request.owner, () => openOrForward(deps, request)),
-    holder: async (name) => {
-      const found = await readHolder(deps, name);
+    holder: async (key) => {
+      const found = await readHolder(deps, key);
       if (found !== undefined) return found.value;
       throw notExecuted(ErrorCode.NotFound, "no chat session was opened with this secret", "open a chat session first");
     },
     bearer: (holder, idTokenExpires) => chatBearer(deps, signer, holder, idTokenExpires),
-    retire: (name) => retireChat(deps, name),
+    retire: (key) => retireChat(deps, key),
   };
 }

@@ -38,9 +38,9 @@ export const principalOf = ({ owner, actor }: Principal): Principal => principal
 
 export async function readHolder(
   { ledger }: ChatLedgerDeps,
-  name: ChatHolderKey,
+  holderKey: ChatHolderKey,
 ): Promise<Row<ChatHolderRow> | undefined> {
-  const key = chatKey.holder(name);
+  const key = chatKey.holder(holderKey);
   const found = await readRow(ledger, "auth", key, ChatHolderRow);
   if (found === undefined || chatKey.holder(found.value) === key) return found;
   throw keyMismatch(key);

@@ -26,9 +26,9 @@ async function readSlots({ ledger }: ChatLedgerDeps, owner: string): Promise<Row
 }
 
 /** Throws `resource-exhausted` if other sessions hold every slot. Called before any write. */
-export async function assertSlotAvailable(deps: QuotaDeps, name: ChatHolderKey): Promise<void> {
-  const found = await readSlots(deps, name.owner);
-  if (!holdsSlot(found?.value, name)) assertBelowLimit(deps, found?.value);
+export async function assertSlotAvailable(deps: QuotaDeps, holderKey: ChatHolderKey): Promise<void> {
+  const found = await readSlots(deps, holderKey.owner);
+  if (!holdsSlot(found?.value, holderKey)) assertBelowLimit(deps, found?.value);
 }
 
 export async function takeSlot(deps: QuotaDeps, holder: ChatHolderRow): Promise<void> {

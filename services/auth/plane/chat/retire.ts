@@ -36,9 +36,9 @@ export type RetiredChat = {
 };
 
 /** Retires a session at its user's request. Throws `not-found` if no session has this secret. */
-export async function retireChat(deps: ChatDeps, name: ChatHolderKey): Promise<RetiredChat> {
+export async function retireChat(deps: ChatDeps, holderKey: ChatHolderKey): Promise<RetiredChat> {
   const fenced = await retryLedgerConflicts(deps, async () => {
-    const found = await readHolder(deps, name);
+    const found = await readHolder(deps, holderKey);
     if (found === undefined) throw sessionNotFound();
     return fence(deps, found);
   });
@@ -71,17 +71,17 @@ export async function settleFenced(deps: ChatDeps, holder: Row<ChatHolderRow>): 
 }
 
 /** Releases a slot that was taken while the session was being retired. */
-export async function releaseSlotIfRetired(deps: ChatDeps, name: ChatHolderKey): Promise<void> {
-  const found = await readHolder(deps, name);
+export async function releaseSlotIfRetired(deps: ChatDeps, holderKey: ChatHolderKey): Promise<void> {
+  const found = await readHolder(deps, holderKey);
   if (found?.value.state !== "retired") return;
   const { holder } = await settleFenced(deps, found);
   if (holder.state === "retired" && holder.end !== "fenced") await releaseSlot(deps, holder);
 }
 
 /** Safe to call concurrently: only one caller writes. */
-async function markSettled(deps: ChatDeps, name: ChatHolderKey): Promise<ChatHolderRow> {
+async function markSettled(deps: ChatDeps, holderKey: ChatHolderKey): Promise<ChatHolderRow> {
   return retryLedgerConflicts(deps, async () => {
-    const found = await readHolder(deps, name);
+    const found = await readHolder(deps, holderKey);
     if (found === undefined) throw sessionNotFound();
     const isDone = found.value.state === "retired" && found.value.end !== "fenced";
     return isDone ? found.value : (await retireHolder(deps, found, "settled")).value;
