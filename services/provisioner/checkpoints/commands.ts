@@ -42,7 +42,7 @@ type Args<Op> = Extract<CheckpointArgs, { op: Op }>;
 
 /** Per endpoint. It bounds the provisioner's memory. */
 const MAX_WAITING = 100_000;
-const POLL_TOKENS = 256;
+const MAX_TOKENS_PER_POLL = 256;
 /** A page ends with the approval that exceeds this size. */
 const PAGE_BYTES = 128 * 1024;
 const READ_CONCURRENCY = 16;
@@ -91,7 +91,10 @@ async function create(context: CheckpointContext, args: Args<"create">): Promise
   return createCheckpoint(context, CheckpointSpec.parse({ ...args, v: 1, createdAt: context.now() }));
 }
 
-/** `by` is only the endpoint's claim. Only a built-in service is trusted to say that an approver has answered. */
+/**
+ * `args.by` is who the endpoint says has answered, which cannot be verified. So only a built-in service may name an
+ * approver there. Any other endpoint must name the checkpoint's holder, the actor that it is waiting for.
+ */
 async function resumeFor(context: CheckpointContext, args: Args<"resume">): Promise<StoredCheckpoint> {
   if (!isCoreEndpoint(args.endpoint) && !isHolder(context, await loadCheckpoint(context, args), args.by)) {
     throw notExecuted(
@@ -110,6 +113,10 @@ async function cancel(context: CheckpointContext, args: Args<"cancel">): Promise
   return cancelled;
 }
 
+/**
+ * Waits for settlements after `cursor`, a sequence in the fact stream (`epf`), and returns their checkpoints' tokens.
+ * Without a cursor, returns the current position at once.
+ */
 async function poll(
   { store, names, space, stopping }: CheckpointContext,
   { endpoint, cursor }: Args<"poll">,
@@ -124,7 +131,7 @@ async function poll(
   for await (const { subject, seq } of entriesAfter(store, position)) {
     settled.tokens.push(subject.slice(subject.lastIndexOf(".") + 1));
     settled.cursor = seq;
-    if (settled.tokens.length === POLL_TOKENS) break;
+    if (settled.tokens.length === MAX_TOKENS_PER_POLL) break;
   }
   return settled;
 }

@@ -28,10 +28,10 @@ export async function reconcile(context: CheckpointStore, waiting: WaitingList, 
   };
   const entries = await waiting.refresh();
   hooks.onWaiting(entries.length);
-  const suspects = entries
+  const toRepair = entries
     .filter(({ armed, deadline }) => armed !== true || isOverdue(deadline))
     .toSorted((a, b) => a.deadline - b.deadline);
-  await mapConcurrent(suspects, CONCURRENCY, (entry) =>
+  await mapConcurrent(toRepair, CONCURRENCY, (entry) =>
     repair(entry).catch((thrown: unknown) => {
       // An outage ends the pass, but one damaged checkpoint must not block the others.
       if (!isDamaged(thrown)) throw thrown;

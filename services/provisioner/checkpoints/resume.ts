@@ -32,7 +32,7 @@ import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.t
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;
 
-/** More than the usual budget, because this may be the only check of an answer. */
+/** Time limit for validating an answer. It is higher than usual, because this may be the answer's only validation. */
 const ANSWER_BUDGET_MS = 100;
 
 const validators = createValidators();
@@ -77,6 +77,7 @@ export async function resumeCheckpoint(
   return settled;
 }
 
+/** Whether `by` is the checkpoint's holder: the actor that it is waiting for. */
 export function isHolder(
   { settings }: ResumeContext,
   { spec: { holder } }: StoredCheckpoint,

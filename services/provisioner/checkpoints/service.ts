@@ -1,4 +1,7 @@
-/** Starts the timer writer and the reconciler for one space, and returns the handlers that share their connection. */
+/**
+ * Starts the timer writer and the reconciler for one space. Returns the handlers of the commands that write through the
+ * same connection: those for checkpoints, approvals, records and user-owned services.
+ */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
@@ -38,7 +41,7 @@ export function startStateWriter(
   consume(fires, (message) => handleFire(context, message));
   consume(requests, async (message) => {
     const result = await handleScheduleRequest(context, message);
-    // The stream has no age limit by default.
+    // The stream has no age limit by default, so a handled request would otherwise stay forever.
     await deleteMessage(store, requests.stream, message.seq);
     return result;
   });
@@ -52,6 +55,7 @@ export function startStateWriter(
   return { ...handlers, ...serviceHandlers(space, context) };
 }
 
+/** `later` has the message redelivered. A timer that fired early by our clock is retried in this way. */
 async function verdictOf(handling: Promise<TimerResult>, hooks: TimerHooks): Promise<HandlerVerdict> {
   try {
     const result = await handling;

@@ -3,8 +3,9 @@
  * provisioners may write them at once.
  *
  * Invariants
- * 1. A checkpoint exists once its status does. The spec is written first, and repeating the request completes it.
- * 2. Creating the settlement fact decides the outcome, so exactly one resume, expiry or cancellation wins.
+ * 1. A checkpoint exists once its status does. The spec is written first. After a crash, a retry adds the status.
+ * 2. The outcome is decided by a create-only write of the settlement to the fact stream (`epf`), so exactly one resume,
+ *    expiry or cancellation wins.
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
 import { isCode, isConflict } from "../../../shared/broker/errors.ts";

@@ -1,5 +1,7 @@
 /**
  * The timer writer: turns checkpoint deadlines into broker schedules, and expires a checkpoint when its schedule fires.
+ * A schedule is a message on the checkpoint's `armed` subject in the timer stream (`ept`). At the deadline, the broker
+ * copies it to the `fire` subject. "Generation" here is a counter that rises each time the deadline is moved.
  *
  * Invariants
  * 1. A schedule's time and generation come from the checkpoint's status, never from a request.

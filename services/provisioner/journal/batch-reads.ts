@@ -1,6 +1,6 @@
 /**
- * Lets the calls for one key in one tick share a read. The read starts after the last of them, so unlike a cached
- * value, its result is never older than a caller's request.
+ * Wraps `read` so that all calls for the same key in one tick share one read. The read starts after the last of those
+ * calls, so unlike a cached value, its result is never older than a caller's request.
  */
 export function batchReads<T>(read: (key: string) => Promise<T>): (key: string) => Promise<T> {
   const scheduled = new Map<string, Promise<T>>();

@@ -1,7 +1,7 @@
 /**
  * The reserved `cancel` command (§13.6). A goal's address includes its caller's lifecycle, so nobody else can name it.
  *
- * Invariant: the request is stored before the executor is signalled, so it also reaches one that takes over later.
+ * Invariant: the cancellation is stored before the executor is signalled, so an executor that takes over later sees it.
  */
 import { retryOnConflict } from "../../../shared/broker/errors.ts";
 import {
@@ -35,7 +35,7 @@ export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMod
       void signalExecutor(journal, goal, before.row);
       throw alreadyFinished(goal, result);
     }
-    // A goal that never started has nothing to clean up.
+    // `terminate` ends the goal without waiting for its handler. Use it too if the goal never started (attempt 0).
     const cancel = before.row.attempt === 0 || before.row.cancel === "terminate" ? "terminate" : mode;
     return writeStatusRow(journal, goal, before, { state: "cancelling", cancel });
   });

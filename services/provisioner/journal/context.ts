@@ -28,6 +28,7 @@ import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
   readonly self: Incarnation;
+  /** True in an open space, which has no authentication. */
   readonly isOpen: boolean;
   readonly hooks: JournalHooks;
   readonly resumeCheckpoint: (
@@ -79,7 +80,7 @@ export async function authorize(
   if (grant === undefined) return isCoreEndpoint(ref.endpoint) ? 0 : undefined;
   if (grant.capabilities.some((held) => containsCapability(held, capability))) return grant.revision;
   const { space, ledger } = journal;
-  // The broker has already limited the holder of a handle to the lent commands.
+  // A handle may lend the capability. The broker already limits its holder to the lent commands, so any match will do.
   const isLent =
     ledger &&
     (await hasBorrowed({ space, ledger, now: Date.now }, { principal: ref, uid: ref.uid }, ({ commands }) =>
@@ -100,6 +101,7 @@ export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: Subm
   return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 
+/** Caches an acceptance for `findAcceptance`. Most of the request is left out, to save memory. */
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {
   const { v, id, op, goalId, from } = fact.request;
   const { endpoint, command } = op;

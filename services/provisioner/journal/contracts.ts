@@ -28,7 +28,7 @@ export type RegisteredCommand = {
   readonly checkArgs: (args: unknown) => void;
 };
 
-/** Lists have every registered version of each command, latest first, because instances are upgraded one by one. */
+/** Both methods return every registered version of a command, latest first, as instances are upgraded one by one. */
 export type Contracts = {
   readonly cached: (endpoint: string) => readonly RegisteredCommand[];
   readonly refresh: (endpoint: string) => Promise<readonly RegisteredCommand[]>;
@@ -43,6 +43,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
   const names = spaceNames(space);
   const validators = createValidators();
   const known = new LRUCache<string, Known & { commands: RegisteredCommand[] }>({ max: MAX_CACHED_ENDPOINTS });
+  // `epc` is the stream of contract artifacts.
   const fetch: FetchArtifact = async (digest) =>
     (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
 

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. Every write is a create or a compare-and-set, so any number of processes may decide the same submission at once.
- * 2. The order is obligation, goal binding or pool slot, decision, pool item. Redelivery repairs a crash in between.
+ * 2. The writes happen in this order: the obligation row; the claim on the goal id or on a pool slot; the decision; the
+ *    pool item. After a crash in between, the submission is redelivered and the remaining writes are made.
  * 3. A rejection is permanent, so it never results from a cached contract or a broker failure. Failures are thrown.
  */
 import { createFact } from "../../../shared/broker/journal/facts.ts";
@@ -35,7 +36,7 @@ import type { PoolSettings } from "../../../shared/protocol/contract/documents.t
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
-/** A submission below this size cannot outgrow the smallest supported `max_payload`, even if it expands fivefold. */
+/** Up to this size, the stored size is not measured: even five times as much fits any supported `max_payload`. */
 const SMALL_SUBMISSION_BYTES = 32 * 1024;
 
 /** Returns the stored fact. Only then may the submission be acknowledged. */
@@ -145,7 +146,7 @@ function acceptanceOf(valid: Valid, authzDecision: AcceptanceFact["authzDecision
   };
 }
 
-/** Returns false if the goal id belongs to a different request. */
+/** Claims the goal id for this request. Returns false if it already belongs to a different request. */
 async function bindGoal(journal: Journal, { ref, fingerprint, sourceSeq }: Valid, goalId: string): Promise<boolean> {
   const proposed: BindFact = { v: 1, id: ref.id, fingerprint, sourceSeq, ts: Date.now() };
   const bind = await createFact(journal, bindSubject(journal.space, { ...ref, goalId }), BindFact, proposed);
@@ -155,8 +156,8 @@ async function bindGoal(journal: Journal, { ref, fingerprint, sourceSeq }: Valid
 }
 
 /**
- * Decides the submission that claimed the goal id. Submissions with the same id share one decision, so rejecting the
- * conflicting one first would reject both.
+ * Decides the submission that claimed the goal id, reading it from the submission stream (`epj`). Submissions with the
+ * same request id share one decision, so rejecting the conflicting submission first would reject the winner too.
  */
 async function decideWinner(journal: Journal, endpoint: string, bind: BindFact): Promise<void> {
   const entry = await leaderGet(journal.store, journal.names.epj, bind.sourceSeq);

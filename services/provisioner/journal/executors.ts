@@ -1,5 +1,6 @@
 /**
- * Starts, checks and finishes work on behalf of the instances that execute it (§13.6).
+ * Starts, checks and finishes work on behalf of the instances that execute it (§13.6). Each reply is an `Instruction`
+ * that tells the executor what to do next. `drop` means that the executor may not run this work.
  *
  * Invariants
  * 1. The executor's identity comes from the subject. A superseded epoch changes nothing.
@@ -113,6 +114,7 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
   } catch (error) {
     if (!isConflict(error)) throw error;
   }
+  // The status row already exists, so the goal was started or cancelled before.
   const status = await readStatusRow(journal, goal);
   const isElsewhere = !isTerminal(status.row.state) && status.row.executor?.instanceId !== instanceId;
   if (isElsewhere && (await signalExecutor(journal, goal, status.row))) return DROP;
@@ -127,7 +129,7 @@ async function instruct(journal: Journal, goal: AcceptedGoal, status: StoredStat
   return { next: state === "cancelling" ? "cancel" : "run", attempt, checkInMs: readinessLeftMs(goal.fact) };
 }
 
-/** Makes the goal's executor check it. Returns whether that process says that it is running the goal. */
+/** Asks the goal's executor to check the goal's status. Returns whether it replies that it is running the goal. */
 export async function signalExecutor(
   { front, space }: Journal,
   goal: AcceptedGoal,

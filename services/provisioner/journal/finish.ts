@@ -1,8 +1,8 @@
 /**
- * Ends accepted work (§13.6).
+ * Stores how accepted work ended (§13.6): a result for a goal, or an effect fact for a command that is not an action.
  *
  * Invariants
- * 1. The first result wins. Later attempts return it and complete the writes that follow it.
+ * 1. The first result wins. A later attempt returns that result and completes any writes that should have followed.
  * 2. A goal's status row exists before its result, so creating the row proves that the goal has not finished.
  */
 import { isConflict } from "../../../shared/broker/errors.ts";
@@ -78,7 +78,10 @@ export async function finishEffect(
   if (journal.ledger !== undefined) await closeObligation(journal.ledger, work, work.fact);
 }
 
-/** Copies a receipt to its own subject (§13.10). It is first stored inside the result, so that the two always agree. */
+/**
+ * Copies a receipt to its own subject in the fact stream (`epf`, §13.10). The receipt is first stored inside the
+ * result, so that it always agrees with the result.
+ */
 async function publishReceipt({ space, names, writer }: Journal, work: Accepted, receipt: string): Promise<void> {
   const subject = factSubject(space, work.endpoint, { ...work, family: "receipt", sourceSeq: work.fact.sourceSeq });
   await writer.create(names.epf, subject, Buffer.from(receipt)).catch((error: unknown) => {

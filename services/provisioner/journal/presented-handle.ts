@@ -7,7 +7,10 @@ import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
 import type { Journal } from "./context.ts";
 import type { Valid } from "./validate.ts";
 
-/** Throws if the ledger cannot be read, so that the submission is tried again instead of being rejected for good. */
+/**
+ * Returns why the handle is refused, or `undefined` if it is valid. Throws if the ledger cannot be read, so that the
+ * submission is retried instead of being rejected permanently.
+ */
 export async function handleRefusal(
   { space, store, writer }: Journal,
   { address }: Valid,

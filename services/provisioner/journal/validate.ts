@@ -32,6 +32,7 @@ import type { RegisteredCommand } from "./contracts.ts";
 
 export type Submission = Pick<PulledMessage, "subject" | "data" | "headerNames" | "seq">;
 
+/** The parsed subject of a submission. `epj` is the subject family of journal submissions. */
 type Address = Extract<PlaneAddress, { plane: "epj" }>;
 type Parsed = { readonly ref: SubmissionRef; readonly fingerprint: string; readonly sourceSeq: number };
 
@@ -42,13 +43,14 @@ export type Valid = Parsed & {
   readonly command: CommandDocument;
   readonly target: BodyTarget | undefined;
 };
+/** An invalid submission is rejected under its id. A malformed one has no usable id or body, and is quarantined. */
 export type Invalid = Parsed & { readonly kind: "invalid"; readonly error: CotalError };
 export type Malformed = { readonly kind: "malformed"; readonly address?: Address; readonly error: CotalError };
 
-/** For a command that is unknown or not of the journal class. Its submission is parsed only to reject it. */
+/** Parse limits for a command that is unknown or not of the journal class. It is parsed only to be rejected. */
 const FALLBACK_CEILING = { maxBytes: 256 * 1024, maxDepth: MAX_DEPTH, maxItems: 100_000 };
 
-/** A caller submits on the same subject each time. */
+/** Caches parsed subjects, because a caller submits on the same subject each time. */
 const addresses = new LRUCache<string, { readonly address: PlaneAddress | undefined }>({
   max: 1024,
   memoMethod: (subject) => ({ address: parsePlaneSubject(subject) }),

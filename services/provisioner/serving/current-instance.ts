@@ -14,7 +14,7 @@ type Store = Pick<SpaceContext, "store" | "names" | "daemon">;
 
 /**
  * Throws `permission-denied` unless the caller serves the endpoint, and `expired` if a later epoch has taken over the
- * instance. A daemon passes before it is registered, because it serves without waiting for that.
+ * instance. A daemon may use an epoch that is not registered yet, because it starts serving while it registers.
  */
 export async function assertCurrentInstance(context: Store, caller: Caller, instance: CallingInstance): Promise<void> {
   const { endpoint, epoch } = instance;

@@ -6,7 +6,7 @@
  * the head's digest. This blocks nothing: a retry or the next registration updates the head again.
  *
  * Invariants
- * 1. A later revision of a cluster (a group of commands) may only extend an earlier one, whichever an instance serves.
+ * 1. Of two revisions of a cluster (a group of commands), the later must extend the earlier, whichever registers first.
  * 2. The governed traits, `ai.cotal.guarded` and `ai.cotal.priced`, are removed only after a signed release.
  * 3. The head is updated by compare-and-set, and all checks are repeated after a conflict.
  */

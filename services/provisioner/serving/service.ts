@@ -8,8 +8,8 @@
  * 1. The name, contract and key are validated before the first write.
  * 2. The owner comes from the request subject. The caller supplies only its contract and key.
  * 3. Registrations are rate-limited per owner, because each leaves permanent rows.
- * 4. A credential covers one instance and epoch. It expires within minutes, because only a space with sign-in can
- *    revoke it without the operator key.
+ * 4. A credential covers one instance and epoch. It expires within minutes, because in a static space it cannot be
+ *    revoked without the operator key.
  */
 import { createHash } from "node:crypto";
 import {

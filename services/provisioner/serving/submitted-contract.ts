@@ -30,7 +30,7 @@ import { fetchCluster } from "../../../shared/protocol/contract/resolve.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
 import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
 
-/** Each command costs an instance six subscriptions. */
+/** Limited because each command costs an instance six subscriptions. */
 const MAX_COMMANDS = 12 * 16;
 
 /** Two per command, with the remainder for attributes and events. */
@@ -140,7 +140,7 @@ function createBudget(): Budget {
   let compileMs = 0;
   return {
     spend: (closure) => {
-      for (const { bytes: content } of closure.members.values()) bytes += content;
+      for (const member of closure.members.values()) bytes += member.bytes;
       assertWithinLimit("bytes of schemas", bytes, MAX_SCHEMA_BYTES);
       const before = threadCpuMs();
       validators.of(closure);

@@ -1,5 +1,7 @@
 /**
- * Stores and verifies the signed statements about governed traits (§13.7).
+ * Stores and verifies the signed statements about governed traits (§13.7). An attachment approves a trait for one
+ * version of a command, and a release allows the trait to be removed. A "binding" here identifies a command, a trait
+ * and the trait's value.
  *
  * Invariant: a statement is verified against its anchor at every use, so revoking the anchor takes effect at once.
  */
