@@ -34,7 +34,7 @@ import { type CallContext, type HandlerTable, handlersOf } from "../../shared/se
 import { type ActiveActor, type ReadActor, mayUse } from "./actors.ts";
 import type { ServingStore } from "./store.ts";
 
-/** Each service may have an atomic batch open, and the broker allows 50 per stream. */
+/** Stays below the broker's limit of 50 open atomic batches per stream, because each service may have one open. */
 const MAX_SERVICES = 32;
 const DEFAULT_MAX_WAIT_MS = 600_000;
 const POLL = { baseMs: 5, capMs: 250 };
@@ -42,7 +42,7 @@ const POLL = { baseMs: 5, capMs: 250 };
 export type Administration = {
   readonly store: ServingStore;
   readonly readActor: ReadActor;
-  /** This daemon's principal. It calls applications and observes timeouts. */
+  /** This daemon's principal. It calls the services' endpoints (applications) and reports timeouts. */
   readonly origin: string;
   readonly url: string;
   readonly maxInputs: number;

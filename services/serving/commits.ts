@@ -10,7 +10,7 @@ import type { Operation } from "../../shared/protocol/serving/records.ts";
 import type { Stored } from "../../shared/protocol/serving/views.ts";
 import type { ServingStore } from "./store.ts";
 
-/** The key of each operation that the commit's inputs named but did not admit, with its record in hex if changed. */
+/** Lists the operations that a commit concerned, except newly admitted ones. `record` (hex) is set if it changed. */
 const Announcement = z.object({
   service: z.number(),
   revision: z.number(),
@@ -30,7 +30,10 @@ export type OperationWatch = {
 
 export type WatchOperation = (service: number, key: Key<Operation>) => OperationWatch;
 
-/** A gateway that shares the owner's store is told directly, which saves a round trip. The repeat is harmless. */
+/**
+ * A gateway in the committing process is called directly, which saves a round trip. It then receives the same
+ * announcement over NATS too, which is harmless.
+ */
 const localGateways = new WeakMap<ServingStore, (announcement: Announcement) => void>();
 
 export function announceCommit(store: ServingStore, announcement: Announcement): void {

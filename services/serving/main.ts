@@ -9,13 +9,13 @@ import type { Realm } from "./gateway/realm.ts";
 import { openSpace } from "./open-space.ts";
 import { gatewayTelemetry, ownerTelemetry } from "./telemetry.ts";
 
-// Finished requests are garbage in the old generation, which V8 otherwise lets grow to four times its live size.
+// Limits memory use. Finished requests end up in V8's old generation, which can otherwise grow to 4x its live size.
 setFlagsFromString("--heap-growing-percent=50");
 
 void runService("serving", servingConfig, (context) => {
   const { values } = context;
   const realms = new Map<string, Realm>();
-  // A request for one of these spaces is worth retrying while the space is not open.
+  // While one of these spaces is not open, its requests get `unavailable`, which tells callers to retry.
   const expected = new Set([...values.spaces, ...spacesWithKeys(values.keys)]);
   const realm = (name: string): Realm => {
     const found = realms.get(name);

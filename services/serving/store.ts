@@ -1,7 +1,7 @@
 /**
  * Reads and writes a space's serving stream. It holds each service's inputs (a log of commands, replies and timeouts),
- * the records that result from them, and the names of services, principals and endpoints, which both refer to by
- * number.
+ * the records that result from them, and the names of services, principals and endpoints. Inputs and records refer to
+ * those names by number.
  *
  * Invariants
  * 1. The stream is append-only. A record's value is the last message on its subject, read from the leader.
@@ -50,7 +50,7 @@ export class ServingStore {
     }
   }
 
-  /** Reads an operation or rejection, which may still be inside the owner's latest commit. */
+  /** Reads an operation or rejection, which may still be inside the `Active` record (`owner/state.ts`). */
   async readOutcome<T>(service: number, key: Key<T>): Promise<Stored<T> | undefined> {
     const copied = await this.read(service, key);
     const active = copied === undefined ? await this.read(service, servingKey.active) : undefined;

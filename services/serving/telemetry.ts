@@ -15,6 +15,7 @@ export type GatewayTelemetry = {
   readonly onTls: (event: TlsEvent) => void;
 };
 
+/** For a service's owner: the loop that processes its inputs and calls its application (endpoint). */
 export type OwnerTelemetry = {
   readonly handled: (command: string, result: string) => void;
   readonly callFailed: (error: unknown) => void;

@@ -1,4 +1,4 @@
-/** Builds and signs a caller's requests. */
+/** Builds and signs a caller's requests to the serving gateway. */
 import { KeyObject, createPrivateKey, createPublicKey, randomInt, sign } from "node:crypto";
 import { badRequest } from "../protocol/base/errors.ts";
 import { encode } from "../protocol/serving/codec.ts";

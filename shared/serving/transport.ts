@@ -82,7 +82,7 @@ export class Transport {
 
 const isFinal = (error: unknown): boolean => error instanceof Refusal && !TRANSIENT.includes(error.reason);
 
-/** Anything else, such as a proxy's error page, counts as `unavailable`. */
+/** Parses an error response. A body that is not a refusal, such as a proxy's error page, counts as `unavailable`. */
 function refusalFrom(text: string): Refusal {
   const body = RefusalBody.safeParse(parseJson(text)).data;
   return body === undefined

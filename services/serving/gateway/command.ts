@@ -19,6 +19,7 @@ import type { Caller } from "./access.ts";
 import type { Realm } from "./realm.ts";
 import { POLL_MS, type Progress, callerCommand, discloseProgress, findInput, readProgress } from "./receipts.ts";
 
+/** The context of one HTTP request. It is unrelated to the token exchange. */
 export type Exchange = {
   /** Throws if the gateway does not serve the space. */
   readonly realm: (name: string) => Realm;
@@ -41,6 +42,7 @@ export async function handleCommand(exchange: Exchange, request: CommandRequest)
       let progress = isNew ? {} : await readProgress(realm, caller, input, id);
       while (!isFinal(progress) && performance.now() < deadline && exchange.isOpen()) {
         const operation = await watch.next(Math.min(POLL_MS, Math.max(0, deadline - performance.now())));
+        // `correlation` is the input that admitted the operation. If that is ours, there is no rejection to look up.
         progress =
           operation?.value.correlation === input ? { operation } : await readProgress(realm, caller, input, id);
       }
@@ -55,6 +57,7 @@ function isFinal({ rejection, operation }: Progress): boolean {
   return rejection !== undefined || (operation !== undefined && operation.value.phase !== "pending");
 }
 
+/** `input` is the request's position in the stream. `isNew` is false if an earlier attempt stored it. */
 type Accepted = { readonly input: number; readonly isNew: boolean };
 
 async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
@@ -73,6 +76,7 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
       exhausted = "storage_full";
     }
   }
+  // A quota is exhausted, so succeed only if this is a retry of a stored request.
   const input = await findInput(realm, caller, send.sequence, frame);
   if (input === undefined) throw refuse(exhausted);
   return { input, isNew: false };

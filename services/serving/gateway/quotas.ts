@@ -1,6 +1,7 @@
 /**
- * Limits how many inputs a service stores, and how many can wait for its owner. Inputs are never deleted, so the
- * last part of the storage is reserved for callers that have used little of it.
+ * Limits how many inputs (commands, replies and timeouts) a service stores, and how many can wait for its owner, the
+ * loop that processes them. Inputs are never deleted, so the last part of the storage is reserved for callers that have
+ * used little of it.
  *
  * Counting needs two reads, so it is skipped while the stream has grown too little to reach a limit. Requests that are
  * in progress together can exceed a limit by their number.
@@ -19,7 +20,7 @@ type Usage = Exhausted | "only_reserve_left";
 const RESERVE = 0.05;
 const CALLER_SHARE = 0.01;
 const MAX_REQUESTS_PER_COUNT = 100;
-/** For each operation. It stays pending while its owner is down, so its cancellations could otherwise pile up. */
+/** Per operation. While the service's owner is down, an operation stays pending and cancellations could pile up. */
 const MAX_CANCELS_OVER_BACKLOG = 4;
 const MAX_TRACKED_OPERATIONS = 4096;
 
@@ -38,6 +39,7 @@ export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: Quo
   const cancels = new LRUCache<number, number>({ max: MAX_TRACKED_OPERATIONS });
   const unreserved = maxInputs - Math.floor(maxInputs * RESERVE);
   const isWithinShare = shareChecker(store, Math.ceil(maxInputs * CALLER_SHARE));
+  /** The position of the last input that this gateway stored. `Infinity` forces a count until there is one. */
   let newest = Infinity;
 
   const count = async (service: number): Promise<Usage> => {

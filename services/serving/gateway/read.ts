@@ -1,5 +1,6 @@
 /**
- * The read and discovery routes.
+ * The gateway's read and discovery routes. A read request has a query and a signed proof, which names the caller and
+ * contains the query's digest. Discovery needs no signature.
  *
  * Invariants
  * 1. Keys are built from the authenticated principal, so a caller can read only its own records.
@@ -109,6 +110,7 @@ async function follow(realm: Realm, caller: Caller, id: number, emit: Emit, isOp
   }
 }
 
+/** A disposition is the stored rejection of the input at this stream position. */
 async function readDisposition({ store, access }: Realm, caller: Caller, input: number): Promise<Disposition> {
   const rejection = await store.readOutcome(caller.service, servingKey.rejection(caller.principal, input));
   await access.require(await access.refresh(caller), "read");

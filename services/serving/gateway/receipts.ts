@@ -39,7 +39,7 @@ export async function readProgress(
   input: number,
   id: number,
 ): Promise<Progress> {
-  // Read the cursor first: a missing rejection proves nothing until the input has been handled.
+  // The cursor is the last input handled. Read it first: until it reaches `input`, a missing rejection proves nothing.
   const active = await store.read(service, servingKey.active);
   if (active === undefined || active.value.cursor < input) return {};
   const read = async <T>(key: Key<T>): Promise<Stored<T> | undefined> => {

@@ -1,8 +1,9 @@
 /**
  * Delivers a service's inputs in order, through a temporary push consumer. The backlog quota limits how many can wait.
  *
- * Invariant: no input is skipped. After a gap or a silence the feed fails, and the owner restarts from its stored
- * cursor. The nats.js ordered consumer resumes from memory instead, which skips inputs if the broker lost messages.
+ * Invariant: no input is skipped. After a lost delivery or missed heartbeats the feed fails, and processing restarts
+ * from the stored cursor. The nats.js ordered consumer is not used because it resumes from a position in memory, which
+ * skips inputs if the broker lost messages.
  */
 import { type Msg, nuid } from "@nats-io/transport-node";
 import { apiRequest } from "../../../shared/broker/api.ts";
@@ -38,6 +39,7 @@ export function feedInputs(store: ServingStore, service: number, cursor: number,
   };
   const receive = (message: Msg): void => {
     silence.refresh();
+    // A message without an ack subject is a heartbeat, whose header has the number of deliveries sent so far.
     const delivery = parseAck(message.reply);
     if (delivery !== undefined) received += 1;
     const sent = delivery?.consumerSequence ?? Number(message.headers?.get(Header.LastConsumer));

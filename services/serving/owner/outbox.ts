@@ -51,6 +51,7 @@ async function deliver(options: OutboxOptions, slot: Invocation, isPending: () =
   for (let retries = 0; isPending() && Date.now() < deadline && !options.signal.aborted; retries += 1) {
     try {
       reply ??= InvocationReply.parse(await callApplication(options, ApplicationCommand.Invoke, slot)).result;
+      // The reply is hex. If it is too large, only its size is stored.
       const replyBytes = reply.length / 2;
       const result = replyBytes > MAX_PAYLOAD_BYTES ? "" : reply;
       await options.store.append(service, target, {

@@ -7,7 +7,7 @@
  *
  * Invariants
  * 1. `Active` is written by compare-and-set, so an owner that missed another's commit cannot commit. For the same
- *    reason, its cache is correct whenever a commit succeeds.
+ *    reason, an owner's cached records are correct whenever its commit succeeds.
  * 2. A record leaves `Active` only after it is stored under its key. Copies are creates, so a late one is harmless.
  * 3. Administrative commands replace records, which a create cannot do. Their commits are atomic batches.
  * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
@@ -65,7 +65,7 @@ export class ServiceState {
   }
 
   /**
-   * Handles the inputs in order, then ends the remaining waits whose deadline is before `overdueAt`. Returns each
+   * Handles the inputs in order, then times out pending operations whose deadline is before `overdueAt`. Returns each
    * input's rejection, if any. Calls must not overlap.
    */
   async commit(inputs: readonly Input[], overdueAt: number): Promise<(RejectionReason | undefined)[]> {
@@ -83,7 +83,7 @@ export class ServiceState {
     const next = nextActive(this.active, inputs, proposal, writes);
     this.#active = await (inputs.some(isAdministrative) ? this.#writeBatch(next) : this.#writeMessage(next));
 
-    // No request waits for an admission, so those are not announced.
+    // Requests wait for an operation to end, so inputs that only admitted a pending operation are not announced.
     const others = inputs.filter(({ position }) => !next.slots.some(({ correlation }) => correlation === position));
     const affected = [...others.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
     const operations = affected.map(({ hex }) => ({ key: hex, record: writes.get(hex) }));
