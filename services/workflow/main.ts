@@ -6,7 +6,7 @@ import { workflowConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { workflowTelemetry } from "./telemetry.ts";
 
-// An unloaded run is garbage in the old generation, which V8 otherwise lets grow to four times its live size.
+// Limits memory use. Unloaded runs end up in V8's old generation, which can otherwise grow to 4x its live size.
 setFlagsFromString("--heap-growing-percent=50");
 
 void runService("workflow", workflowConfig, (context) => {

@@ -128,12 +128,12 @@ async function reopenAfterRollback(scope: SpaceScope, { store, table, stopping }
   }
 }
 
-/** Runs `pass` until the space closes. Each pass says when the next is due. */
-function repeat({ stopping, watcher, telemetry }: HostContext, action: string, pass: () => Promise<Wake>): void {
+/** Repeats `task` until the space closes. Each call returns when the next is due. */
+function repeat({ stopping, watcher, telemetry }: HostContext, action: string, task: () => Promise<Wake>): void {
   const loop = async (): Promise<void> => {
     while (!stopping.aborted) {
       try {
-        const wake = await pass();
+        const wake = await task();
         await pause(BATCH_MS, stopping);
         await watcher.until(wake, stopping);
       } catch (error) {

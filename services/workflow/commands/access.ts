@@ -1,6 +1,7 @@
 /**
  * Decides whose runs and schedules a caller may see and control: its own, all of its owner's if it has the capability
- * `approve`, and everyone's if it is an admin or the operator. A run's steps can contain anything its starter can read.
+ * `approve`, and everyone's if it is an admin or the operator. Access is this narrow because a run's steps can contain
+ * anything that its starter can read.
  */
 import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
@@ -11,12 +12,12 @@ import type { RunRow } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
 import { runNotFound } from "../store/run-table.ts";
 
-/** Returns a test of a starter's `owner.actor` and lifecycle UID. */
+/** Returns a function that says whether the caller has access to what a given actor (`owner.actor`, UID) started. */
 export async function accessOf(
   host: HostContext,
   { principal, uid }: Caller,
 ): Promise<(starter: string, uid: string) => boolean> {
-  // Of the system owner's actors, the broker lets only the operator call this endpoint.
+  // A caller with this daemon's owner is the operator: the broker lets no other actor of that owner call this endpoint.
   if (principal.owner === host.me.principal.owner) return () => true;
   const { capabilities = [] } = (await host.store.acl.read(ledgerKey.acl(principal, uid), AclRow))?.value ?? {};
   if (capabilities.includes(Scope.Admin)) return () => true;

@@ -13,7 +13,8 @@ import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
 
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
-const OPENING = { attempts: 100, pauseMs: 50 };
+const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
+/** Clears every reason for a run to wait, so that a host loads it at once. */
 const LOAD_NOW = { paused: undefined, wake: undefined, retry: undefined };
 
 export function assertUnfinished({ runId, end }: RunRow): void {
@@ -40,8 +41,8 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   const [key, entry] = open[0] ?? asked.at(-1) ?? [];
   if (key === undefined || entry?.requestId === undefined) throw noCheckpoint(runId);
   for (let attempt = 0; (await host.checkpoints.get(entry.requestId)) === undefined; attempt += 1) {
-    if (attempt === OPENING.attempts || open.length === 0) throw noCheckpoint(runId);
-    await pause(OPENING.pauseMs, host.stopping);
+    if (attempt === CREATION_WAIT.attempts || open.length === 0) throw noCheckpoint(runId);
+    await pause(CREATION_WAIT.pauseMs, host.stopping);
   }
   await host.checkpoints.resume(entry.requestId, { by: caller, value });
   return { runId, step: key, by: dotForm(caller.principal) };
@@ -85,7 +86,7 @@ export async function resumeRun(host: HostContext, caller: Caller, runId: string
   return summariseRun(resumed ?? before);
 }
 
-/** Gives a restored run a new identity with its original ceiling. Returns the fields that record this. */
+/** Gives a run restored from a backup a new identity with its original ceiling. Returns the row fields to update. */
 async function readmit(host: HostContext, row: RunRow, by: string): Promise<Partial<RunRow>> {
   assertUnfinished(row);
   await assertNotRevoked(host.store, row.runId);

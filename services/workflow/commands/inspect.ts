@@ -11,6 +11,7 @@ import { waitForRow } from "../store/run-table.ts";
 import { accessOf, requireRun } from "./access.ts";
 
 const DEFAULT_PAGE = 50;
+/** A run counts as stuck if it is paused, or after this many consecutive failures to make progress. */
 const STUCK_FAILURES = 5;
 /** A page ends with the step that exceeds this size. */
 const PAGE_BYTES = 192 * 1024;
@@ -75,7 +76,10 @@ export async function listSteps(host: HostContext, caller: Caller, args: shape.S
   return page;
 }
 
-/** The journal stores only a hash of each input, so the inputs come from replaying the program. */
+/**
+ * The journal stores only a hash of each step's input, so the inputs come from replaying the program. With `after`,
+ * only the steps that changed after that stream sequence are returned, without a replay and so without inputs.
+ */
 async function readSteps(
   host: HostContext,
   row: RunRow,
@@ -94,6 +98,7 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
   const limitMs = isObject(input) ? (input["duration"] ?? input["timeout"] ?? input["deadline"]) : undefined;
   return {
     key,
+    // The scope path has one `/b:` segment for each enclosing branch.
     depth: scope.split("/b:").length - 1,
     kind,
     name: name || undefined,

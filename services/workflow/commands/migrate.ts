@@ -4,7 +4,7 @@
  * Invariants
  * 1. The new program is checked against a journal that nobody is appending to, and takes effect with one write to the
  *    run's row, which fails if a host has claimed the run since.
- * 2. The hold that keeps hosts away expires, so a crash during a migration only delays the run.
+ * 2. The row's `heldUntil` stops hosts from driving the run meanwhile. It expires, so a crash only delays the run.
  */
 import { LanguageError, type MigrationPlan, foldJournal, planMigration } from "../../../shared/language/index.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -58,6 +58,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   return { ...plan, entries: run.journal.length };
 }
 
+/** Sets `heldUntil`, waits for the run's driver to release it, then runs `work`. */
 async function whileHeld<T>(host: HostContext, runId: string, work: (row: RunRow) => Promise<T>): Promise<T> {
   const { table, stopping: signal } = host;
   const heldUntil = host.now() + HOLD_MS;
@@ -86,6 +87,7 @@ async function apply(host: HostContext, held: RunRow, args: MigrateArgs): Promis
   await table.update(runId, (row) => {
     assertUnfinished(row);
     if (row.fencingToken !== held.fencingToken || row.programHash !== fromHash) throw runMoved();
+    // The new program may fix what paused the run. A run restored from a backup still needs an explicit resume.
     const paused = row.restored === true ? row.paused : undefined;
     return {
       programHash: toHash,

@@ -32,7 +32,7 @@ export async function pruneRuns(
   try {
     await mapConcurrent(batch, CONCURRENCY, async ({ runId, startId }) => {
       const start = startId === undefined ? undefined : await store.workflow.read(workflowKey.start(startId), StartRow);
-      // Once freed, the key may be bound to a new run, so only this revision is deleted.
+      // Once freed, the idempotency key may be bound to a new run, so purge only up to this revision.
       if (startId !== undefined && start?.value.runId === runId) {
         await purge(bucketStream(bucket), {
           filter: kvKey(bucket, workflowKey.start(startId)),

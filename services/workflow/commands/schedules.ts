@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Every host fires every tick, with the tick's time as the idempotency key, so a tick starts at most one run.
- * 2. A schedule moves to its next tick only afterwards, so a crash repeats a tick and never loses it.
+ * 2. A schedule moves to its next tick only after the current one is handled, so a crash cannot lose a tick.
  * 3. After an outage, one run starts, however many ticks were missed.
  */
 import { Cron } from "croner";

@@ -128,7 +128,7 @@ async function bindKey({ store }: HostContext, startId: string, runId: string, f
   );
 }
 
-/** Appends the entries that an earlier attempt has not. Returns the fencing token that it used. */
+/** Copies a fork's entries to its journal, except those that an earlier attempt copied. Returns the fencing token. */
 async function copyJournal(host: HostContext, row: RunRow, entries: readonly JournalEntry[]): Promise<number> {
   const { activation, entries: copied } = await readJournal(host.store, row.runId);
   const lastToken = activation?.fencingToken ?? 0;

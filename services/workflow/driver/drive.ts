@@ -59,7 +59,7 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
   }
 }
 
-/** An output exists already if an earlier driver crashed before it ended the run. */
+/** Keeps an existing output, which an earlier driver may have stored before it crashed. */
 async function storeOutput({ host, row }: LoadedRun, output: unknown): Promise<void> {
   await host.store.workflow.create(workflowKey.output(row.runId, row.programHash), { output });
 }

@@ -19,7 +19,7 @@ import type { LoadedRun } from "./loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
 
 const CHECK_INTERVAL_MS = 25;
-/** After this long, even a short wait makes room for a queued run. */
+/** A run that has been loaded this long is released at its next wait, however short, if other runs are queued. */
 const TIME_SLICE_MS = 2000;
 const DRAIN_MS = 5000;
 /** A journal is held in memory while its run is loaded. */
@@ -36,6 +36,7 @@ export type Stop =
   | { readonly kind: "ended"; readonly end: RunEnd; readonly output: Json }
   | { readonly kind: "released"; readonly fields: Partial<RunRow> };
 
+/** Releases the run without a wake condition, so it can be claimed again at once. */
 const GIVE_WAY: Stop = { kind: "released", fields: {} };
 
 export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean): Promise<Stop> {
@@ -88,7 +89,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   return result.state === "released" && decision !== undefined ? decision : stopOf(result, host.now());
 }
 
-/** Loading a run again costs a replay, so it stays while a timer is near or a message may still come soon. */
+/** Reloading costs a replay, so a run stays loaded if its timer is due soon or it has only just begun to watch. */
 function shouldUnload({ at = Infinity, watches = [] }: Wake, since: number, now: number, unloadMs: number): boolean {
   if (at - now <= unloadMs || watches.length > MAX_STORED_WATCHES) return false;
   return watches.length === 0 || now - since >= unloadMs;

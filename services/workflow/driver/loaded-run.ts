@@ -59,8 +59,9 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   ]);
   const driver = { holder: incarnation.instanceId, epoch: incarnation.epoch, fencingToken };
   const { connect, close } = runConnections(host, runId);
+  /** `high` is the number of the journal's last record, or -1 if it has none. */
   let progress: { readonly high: number } = { high: status?.value.journalHigh ?? -1 };
-  let announced: Promise<unknown> = Promise.resolve();
+  let runningStatusWrite: Promise<unknown> = Promise.resolve();
   let journal: Promise<JournalWriter> | undefined;
   let client: Promise<RunClient> | undefined;
 
@@ -85,7 +86,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     });
     progress = opened.stored;
     // The replay does not wait for this. If it fails, the write at release reports the fault.
-    if (row.end === undefined) announced = putStatus("running").catch(() => undefined);
+    if (row.end === undefined) runningStatusWrite = putStatus("running").catch(() => undefined);
     return opened;
   };
   const openClient = async (): Promise<RunClient> => {
@@ -101,7 +102,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     admission,
     journal: () => (journal ??= openJournal()),
     client: () => (client ??= openClient()),
-    writeStatus: (state) => announced.then(() => putStatus(state)),
+    writeStatus: (state) => runningStatusWrite.then(() => putStatus(state)),
     close,
   };
 }

@@ -5,7 +5,7 @@ import type { HostContext } from "../context.ts";
 import { isRejection, runErrorOf } from "../effects/failures.ts";
 import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./admission.ts";
 
-/** Checks one run of each starter, and its others only if that one was revoked. */
+/** Once one run of a starter passes the check, that starter's other runs are skipped. */
 export async function endRevokedRuns(host: HostContext): Promise<void> {
   const validStarters = new Set<string>();
   const unfinished = host.table.all().filter(({ end, restored }) => end === undefined && restored !== true);
@@ -23,7 +23,8 @@ export async function endRevokedRuns(host: HostContext): Promise<void> {
 }
 
 /**
- * Fails the run as revoked, unless it has already ended: an ended run's logins are denied too, without a revocation.
+ * Fails the run as revoked. Does nothing if the run has already ended, because an ended run's logins are also denied,
+ * which raises `RunRevoked` although nothing was revoked.
  */
 export async function endAsRevoked(host: HostContext, { runId }: RunRow, error: RunRevoked): Promise<void> {
   if ((await host.table.read(runId))?.end !== undefined) return;

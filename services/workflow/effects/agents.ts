@@ -29,6 +29,7 @@ import { chatPosition } from "./waits.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
+/** The error code that the program sees for each failure. See `shared/language/codes.ts`. */
 const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
   permit: "L4001",
   down: "L4002",
@@ -46,7 +47,8 @@ const shortId = (requestId: string): string => digestHex(digestOf(requestId)).sl
 const conclaveChannel = (runId: string, name: string): string => `conclave.${runId}.${name}`;
 
 /**
- * Skips `refused` entries: a fork marks the spawns that it repeats that way, and they name the original run's agents.
+ * Lists the run's spawns. A fork copies the spawns that it will repeat with the status `refused`. Those entries name
+ * the original run's agents, so they are skipped.
  */
 const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
   entries.flatMap(({ kind, status, external }) =>
@@ -105,6 +107,7 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
     worktree,
     supervise: supervisionOf(supervise),
     permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
+    // Let the agent use this run's conclave channels, if the run itself may both read and post to them.
     allow: [allowSubscribe, allowPublish].every((list) => containedIn(list, conclaves)) ? [conclaves] : [],
   };
 }
@@ -135,6 +138,7 @@ const callManager = async (run: EffectContext, command: string, args: object): P
 const stopGoal = (run: EffectContext, { requestId }: RecordedStep): Promise<void> =>
   cancelGoal(run, { endpoint, requestId });
 
+/** The implementation of both `turn` and `ask`. */
 const prompting: Effect<"turn" | "ask"> = {
   prepare: async (run, { input: { agent } }) => {
     // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.
@@ -182,7 +186,7 @@ function failureOf(goal: EndedGoal): Progress {
   return failedGoal(goal, reason && LANGUAGE_CODES[reason]);
 }
 
-/** The manager records the end of every agent, so there is nothing to set up. */
+/** The manager already records when every agent stops, so there is nothing to set up. */
 export const monitor: Effect<"monitor"> = { advance: async () => succeeded(null) };
 
 export const conclave: Effect<"conclave"> = {

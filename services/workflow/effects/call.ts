@@ -19,7 +19,7 @@ import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from
 
 type Request = EffectRequest<"call">;
 
-/** Outlasts a restart of the endpoint: about 30 seconds in all. */
+/** Retries for about 30 seconds in all, to outlast a restart of the endpoint. `backoff` is the first delay in ms. */
 const DEFAULT_RETRY = { attempts: 8, backoff: 250 };
 const MAX_BACKOFF_MS = 3_600_000;
 

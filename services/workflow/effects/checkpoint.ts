@@ -43,6 +43,7 @@ function create({ host, row, admission }: EffectContext, request: EffectRequest<
     approval: {
       prompt: fitPrompt(prompt).toWellFormed() || request.name,
       owner: admission.caller.owner,
+      // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
       source: `run ${row.runId}`,
       details: { runId: row.runId, workflow: row.name, step: request.name },
@@ -57,6 +58,7 @@ function jsonSchemaOf(schema: AnswerSchema): object {
   return { type: "object", properties: Object.fromEntries(fields), required: Object.keys(schema) };
 }
 
+/** A waiting checkpoint wakes the run when its settlement appears in the fact stream (`epf`). */
 function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
   const { space } = host.store;
   const { state, answer, deadline, settledAt = deadline } = stored;

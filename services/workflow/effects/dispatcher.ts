@@ -34,7 +34,7 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   post,
 };
 
-/** How long to wait for a request in flight. A call can take as long as its endpoint likes. */
+/** The longest wait for a request in flight when an effect is stopped. Without it, a slow endpoint could block that. */
 const SETTLE_MS = 2000;
 
 const effectOf = (kind: EffectKind): Effect<EffectKind> => EFFECTS[kind] as Effect<EffectKind>;

@@ -7,7 +7,7 @@ import type { LoadedRun } from "../driver/loaded-run.ts";
 /** `entries` grows as the journal does. */
 export type EffectContext = LoadedRun & { readonly entries: readonly JournalEntry[] };
 
-/** An effect's outcome, or when to look again. */
+/** An effect's outcome, or the time or messages that it is waiting for. */
 export type Progress = EffectOutcome | Waiting;
 export type Waiting = Wake & { readonly status: "waiting" };
 

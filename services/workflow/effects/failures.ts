@@ -38,7 +38,7 @@ export function failedStep(failure: Failure, languageCode = "L4000"): Extract<Ef
   return { status: "failed", error: { code: languageCode, kind, message, ...(outcome && { detail: { outcome } }) } };
 }
 
-/** For stopping things: a rejection means that the thing has already ended, or that the run may no longer reach it. */
+/** For clean-up requests, where a rejection means that the target has ended or the run has lost access to it. */
 export function ignoreRejection(thrown: unknown): undefined {
   if (isRejection(toCotalError(thrown))) return undefined;
   throw thrown;

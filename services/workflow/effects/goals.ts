@@ -12,7 +12,10 @@ export type GoalStep = { readonly endpoint: string; readonly requestId: string; 
 export type EndedGoal = GoalOutcome & { readonly status: "ended"; readonly at: number };
 export type GoalProgress = EndedGoal | Waiting;
 
-/** Returns `undefined` if the goal has not been submitted. One that outlasts `dueAt` is cancelled and `expired`. */
+/**
+ * Reads the goal's progress from the fact stream (`epf`). Returns `undefined` if the goal has not been submitted.
+ * A goal that did not end before `dueAt` is cancelled and reported as `expired`.
+ */
 export async function readGoal(run: EffectContext, step: GoalStep): Promise<GoalProgress | undefined> {
   const { nc: store, space } = run.host.store;
   const { endpoint, requestId, dueAt = Infinity } = step;

@@ -1,5 +1,5 @@
 /**
- * `notify`: files notices, which an agent reads at the start of its next turn.
+ * `notify`: stores notices for agents. A notice is added to the prompt of the agent's next turn, which "carries" it.
  *
  * The journal decides which turn carries which notice, so a repeated turn has the same prompt. The notice records
  * (§14) mirror that for other readers.
@@ -16,7 +16,7 @@ import { type Effect, type EffectContext, succeeded } from "./effect.ts";
 const MAX_PER_TURN = 32;
 
 /** Recorded with a `notify` step. */
-const Filed = z.object({ requestId: z.string(), agents: z.array(z.string()), text: z.string() });
+const RecordedNotify = z.object({ requestId: z.string(), agents: z.array(z.string()), text: z.string() });
 const Notice = z.object({ id: z.string(), text: z.string() });
 type Notice = z.infer<typeof Notice>;
 /** Recorded with a `turn` or `ask` step. */
@@ -46,7 +46,7 @@ export function undeliveredNotices(entries: readonly JournalEntry[]): (Notice & 
     if (kind === "turn" || kind === "ask") {
       for (const { id } of Carried.safeParse(external).data?.notices ?? []) notices.delete(id);
     } else if (kind === "notify" && status === "ok") {
-      const { requestId, agents, text } = Filed.parse(external);
+      const { requestId, agents, text } = RecordedNotify.parse(external);
       for (const agent of agents) {
         const id = derivedId({ requestId, addressee: agent });
         notices.set(id, { id, text, agent, step: keyOf(entry) });

@@ -19,7 +19,7 @@ export const post: Effect<"post"> = {
     const { space, identity } = admission;
     const channel = concreteChannel(input.channel);
     const subject = spaceSubjects(space).chat(identity, channel);
-    // The broker deduplicates for only two minutes.
+    // The broker deduplicates for only two minutes, so a resumed step looks for its own message first.
     if (resumed && (await isStored(store, subject, id))) return succeeded({ id });
     if (!(await checkAdmission(store, admission)).mayPost(channel)) throw channelDenied("post to", channel);
     const mentions = extractMentions(input.text);
@@ -35,7 +35,7 @@ export const post: Effect<"post"> = {
     const { append } = createWriter((await client()).connection);
     const write = [spaceNames(space).chat, subject, encodeJson(message)] as const;
     const { duplicate } = await append(...write, { msgId: id });
-    // Message ids are shared by all senders, so the duplicate may be someone else's.
+    // Message ids are shared by all senders, so the duplicate may be someone else's. If so, post without an id.
     if (duplicate && !(await isStored(store, subject, id))) await append(...write);
     return succeeded({ id });
   },

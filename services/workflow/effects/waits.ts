@@ -104,7 +104,7 @@ async function firstSilence(run: EffectContext, watch: Watch, since: number, dur
   }
 }
 
-/** A run never reuses an agent's name, so the name's state is the agent's. */
+/** Watches the row that reserves the agent's name. A run never reuses a name, so that row tracks this one agent. */
 async function observeDown({ host, admission }: EffectContext, agent: string): Promise<Observation> {
   const watch = host.store.records.watch(nameKey(admission.identity.owner, agent), 0);
   const entry = await leaderLast(host.store.nc, watch.stream, watch.filter);

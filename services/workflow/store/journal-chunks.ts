@@ -1,9 +1,9 @@
 /**
- * Compressed copies of the older parts of a long journal. Reading one costs a fraction of reading its records one
- * message at a time, and a run is read again after every wait.
+ * Chunks are compressed copies of the older parts of a long journal. A journal is read again each time its run is
+ * loaded, and reading a chunk costs a fraction of reading its records one message at a time.
  *
  * Invariants
- * 1. A chunk holds only acknowledged records, is keyed by the ordinal of its first, and never changes.
+ * 1. A chunk holds only acknowledged records, is keyed by the ordinal of its first record, and never changes.
  * 2. Chunks are only a cache. A reader follows them from ordinal 0, and reads the stream from where they end.
  */
 import { deflateSync, inflateSync } from "node:zlib";

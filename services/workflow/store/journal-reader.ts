@@ -1,4 +1,4 @@
-/** Reads a run's journal through a temporary consumer, and checks that no record is missing (§14). */
+/** Reads a run's journal from the journal stream (`wfj`), and checks that no record is missing (§14). */
 import { randomBytes } from "node:crypto";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { API_TIMEOUT_MS, apiRequest } from "../../../shared/broker/api.ts";
@@ -18,6 +18,7 @@ const PULL = JSON.stringify({ batch: 1_000_000, max_bytes: 8 * 1024 * 1024, expi
 /** The status with which the broker ends a pull that has reached `max_bytes`. */
 const PULL_FULL = 409;
 const INACTIVE_NS = 30e9;
+/** `v`, `kind`, `run`, `n` (the record's ordinal), `at` and `entry`. */
 const STEP_RECORD_FIELDS = 6;
 
 /** Reads the records after a stream sequence, by default all. Throws `failed-precondition` if they are damaged. */

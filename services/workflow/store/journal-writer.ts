@@ -1,5 +1,5 @@
 /**
- * Takes over a run's journal and appends to it (§14).
+ * Takes over a run's journal, its subject in the `wfj` stream, and appends to it (§14).
  *
  * Invariants
  * 1. Every append expects the previous one's sequence, so the first append after another host's takeover fails.
@@ -29,7 +29,7 @@ export type JournalWriter = {
 export type Takeover = {
   readonly runId: string;
   readonly driver: Driver;
-  /** From the run's status record. */
+  /** The ordinal of the last record, according to the run's status. A shorter journal has lost records. */
   readonly journalHigh: number;
   /** Opens the run's own connection. It is called once, while the journal is being read. */
   readonly connect: () => Promise<Writer>;

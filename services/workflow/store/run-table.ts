@@ -14,7 +14,7 @@ import type { Store, Stored } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
 
 const UPDATE_ATTEMPTS = 8;
-/** Pass this to `onChange` to hear about every run. */
+/** Pass this to `onChange` to be notified of changes to every run. */
 export const ANY_RUN = "*";
 
 const StoredRow = z.union([RunRow, PrunedRow]);

@@ -1,8 +1,8 @@
 /**
  * Waits for a time or for a stored message, on the host's one store connection.
  *
- * Invariant: only a leader read ends a wait for a message. A subscription merely prompts that read, so a publish that
- * it misses delays the wait until the next poll and is never lost.
+ * Invariant: only a leader read ends a wait for a message. A subscription only triggers that read early. If the
+ * subscription misses a message, the next poll finds it.
  */
 import { EventEmitter } from "node:events";
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
@@ -19,6 +19,7 @@ const SLOWEST_POLL_MS = pollInterval(30_000);
 /** Long timers are rearmed, because they do not advance while the machine is suspended. */
 const MAX_TIMER_MS = 60_000;
 const CONCURRENT_READS = 32;
+/** Literal subjects that agree in this many leading tokens share one wildcard subscription. */
 const SHARED_TOKENS = 4;
 
 type Stop = () => void;
