@@ -38,6 +38,7 @@ export function createEmit({ space, instance, clusters, nc, stopping }: Publishe
     const body = encodeJson({ v: ENVELOPE_VERSION, topic, ts: Date.now(), data } satisfies EndpointEvent);
     if (body.length > MAX_RECORD_BYTES) throw badRequest(`the event exceeds the limit of ${MAX_RECORD_BYTES} bytes`);
     assertStorable(parseJson(body));
+    // `epe` is the subject family and stream of endpoint events.
     const subject = planeSubject(space, { plane: "epe", ...instance, topic });
     // The message id makes a retry safe.
     const options = { msgId: randomUUID() };

@@ -154,10 +154,10 @@ async function registerAndServe(
   const open = (): Promise<Incarnation> => {
     // An open space issues no credential, so there is also nothing to renew.
     const { jwt, inboxNonce } = credential ?? { jwt: undefined, inboxNonce: generateNonce(randomBytes) };
-    const authenticator = jwt === undefined ? connectOptions.open : { jwt: () => jwt, sign: user.sign };
+    const authenticator = jwt === undefined ? connectOptions.openAuthenticator : { jwt: () => jwt, sign: user.sign };
     return openIncarnation({
       connectOptions: {
-        ...connectOptions.to,
+        ...connectOptions.target,
         inboxPrefix: inboxPrefix(instanceId, inboxNonce),
         ...(authenticator === undefined ? {} : { authenticator }),
       },
@@ -314,7 +314,7 @@ function servingConnectOptions(options: SessionOptions, { me }: Session, instanc
   const { servers, tls, identity } = resolveTarget(options);
   const { credentials } = identity;
   if (me.mode === "open" && credentials.kind !== "open") throw badRequest("an open space does not accept credentials");
-  const open =
+  const openAuthenticator =
     credentials.kind === "open" ? resolveIdentity({ ...identity, credentials }, randomBytes).authenticator : undefined;
-  return { open, to: { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) } };
+  return { openAuthenticator, target: { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) } };
 }

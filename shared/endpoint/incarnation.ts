@@ -2,7 +2,7 @@
  * One serving connection of an endpoint instance.
  *
  * The instance's credential expires within minutes and a connection cannot change its credential, so `host.ts` opens a
- * new connection at each renewal.
+ * new connection at each renewal. `Incarnation` here is one such connection, so one epoch has many.
  *
  * Invariants
  * 1. The connection only serves requests and reports status. Its credential cannot make calls or read data.

@@ -49,6 +49,7 @@ export function openRecords<Spec, Status>(
   kind: RecordDeclaration<Spec, Status>,
 ): Records<Spec, Status> {
   type Typed = TypedRecord<Spec, Status>;
+  // Throws if the kind is not in the contract.
   declaringCluster(clusters, "attributes", kind);
   const send = async (args: object): Promise<EndpointRecord | undefined> => {
     const { data } = await call(EndpointName.Provisioner, StateCommand.Record, {

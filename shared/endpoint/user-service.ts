@@ -13,7 +13,7 @@ import { type ViewOf, trustedView } from "./trusted-view.ts";
 
 /** The `service` option of `hostEndpoint`. */
 export type ServiceOptions = {
-  /** Give each instance of the endpoint its own name. A process replaces any other with its name. Default: `default`. */
+  /** The instance's name (default: `default`). A process replaces any running one that has the same name. */
   readonly name?: string;
   /** Called if the service has to wait for its owner. `approval` is the id for `cotal approve`. */
   readonly onProposal?: (proposal: ServiceStatus) => void;

@@ -1,4 +1,4 @@
-/** What the checks before a guarded or priced command have in common. */
+/** Types and helpers shared by the checks that run before a guarded or priced command. */
 import type { Checkpoints } from "../../client/checkpoints/checkpoints.ts";
 import { retryTransient } from "../../client/rpc/transient.ts";
 import type { Session } from "../../client/session/types.ts";
@@ -26,9 +26,10 @@ export type GovernedHost = ReceiptOptions & {
   readonly stopping: AbortSignal;
 };
 
+/** Only a goal has `seq`, the stream sequence of its stored submission. */
 export const isGoal = (call: CallContext): call is ActionContext => "seq" in call;
 
-/** Waits out an outage of the provisioner, for as long as the request lasts. */
+/** Reads a trust anchor. While the provisioner is unavailable, retries for as long as the request lasts. */
 export const currentAnchor = (
   { session }: GovernedHost,
   keyId: string,

@@ -1,8 +1,8 @@
 /**
  * Wraps the handlers of guarded and priced commands in their checks (§13.6, §13.7, §13.10).
  *
- * The order is the traits' signatures, the guard, the signatures again (a hold can last days), then the payment, so
- * that a denied request is not charged.
+ * First the traits' signatures are checked, then the guard is asked. The signatures are then checked again, because a
+ * guard can hold a request for days. Payment comes last, so that a denied request is not charged.
  */
 import { setMaxListeners } from "node:events";
 import { retryTransient } from "../../client/rpc/transient.ts";
@@ -61,7 +61,7 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
   const { check } = traitsOf(host.session);
   const checkSignatures = async ({ signal }: CallContext): Promise<void> => {
     await retryTransient(() => Promise.all(traits.map(check)), signal);
-    assertWanted(signal);
+    assertNotAborted(signal);
   };
   const admit = async (args: unknown, call: CallContext): Promise<unknown> => {
     await checkSignatures(call);
@@ -70,7 +70,7 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
     if (price === undefined) return allowed;
     if (!isGoal(call)) throw notExecuted(ErrorCode.Internal, "a priced command was not submitted");
     await checkPayment(host, { ...requestOf(host, command.document.name, call), price }, call);
-    assertWanted(call.signal);
+    assertNotAborted(call.signal);
     return allowed;
   };
   const enforcing: Handler = async (args, call) => {
@@ -83,6 +83,6 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
   return enforcing;
 }
 
-function assertWanted({ aborted }: AbortSignal): void {
+function assertNotAborted({ aborted }: AbortSignal): void {
   if (aborted) throw notExecuted(ErrorCode.DeadlineExceeded, "the request ended before the command could start");
 }

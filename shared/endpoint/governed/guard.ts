@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. `passGuard` returns only after an `allow`, or an approval of a hold. Every other path throws.
- * 2. An `allow` is not stored, so each attempt at a goal asks again. A goal's hold is a checkpoint whose token covers
- *    the whole request, so later attempts find it and no other request can use it.
+ * 2. An `allow` is not stored, so each attempt at a goal asks again. A held goal waits at a checkpoint whose token
+ *    is derived from the whole request, so later attempts find that checkpoint and no other request can use it.
  */
 import { randomUUID } from "node:crypto";
 import { z } from "zod";
@@ -60,7 +60,7 @@ export async function passGuard(
   const limits = await decide({ host, guard, request, call });
   const limited = applyLimits(args, limits);
   if (limited === args) return args;
-  // Other fields may have been transformed into values that the schema no longer accepts as input.
+  // Ignore issues in fields without a limit: the first parse may have transformed those into invalid input.
   const { issues = [] } = (await input?.safeParseAsync(limited))?.error ?? {};
   const issue = issues.find(({ path: [field] }) => field === undefined || field in limits);
   if (issue === undefined) return limited;
@@ -75,7 +75,7 @@ function jsonReplacer(_key: string, value: unknown): unknown {
 
 async function decide(check: Check): Promise<ArgumentLimits> {
   const { host, guard, request, call } = check;
-  // A caller may reuse the id of a call, and one approval must not cover the repeats.
+  // A direct call gets a random token, because its caller may reuse its id and one approval must not cover the repeats.
   const token = isGoal(call) ? derivedId({ guard: guard.endpoint, request }) : randomUUID();
   const earlier = isGoal(call) && (await retryTransient(() => host.checkpoints.get(token), call.signal));
   if (earlier) {

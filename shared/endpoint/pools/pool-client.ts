@@ -25,10 +25,10 @@ const PERMANENT: readonly ErrorCode[] = [ErrorCode.PermissionDenied, ErrorCode.N
 
 export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: CotalError) => void): PoolClient {
   const { endpoint, pool } = ref;
-  const ask = async (command: string, args: object, waitMs = 0): Promise<unknown> =>
+  const send = async (command: string, args: object, waitMs = 0): Promise<unknown> =>
     (await call(endpoint, command, { pool, ...args }, { deadlineMs: DEADLINE_MS + waitMs })).data;
   const verdicts = async (command: string, args: object): Promise<shape.Verdict[]> =>
-    shape.VerdictsAnswer.parse(await ask(command, args)).verdicts;
+    shape.VerdictsAnswer.parse(await send(command, args)).verdicts;
 
   const retry = async <T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> => {
     for (let retries = 0; ; retries += 1) {
@@ -48,7 +48,7 @@ export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: C
   return {
     take: async (max, waitMs, signal) => {
       const args = { max: Math.min(max, shape.MAX_BATCH), waitMs, key: randomUUID() };
-      return shape.TakeAnswer.parse(await retry(() => ask(WorkerCommand.Lease, args, waitMs), signal));
+      return shape.TakeAnswer.parse(await retry(() => send(WorkerCommand.Lease, args, waitMs), signal));
     },
     renew: batchCalls((all: shape.LeaseRef[]) => verdicts(WorkerCommand.Lease, { renew: firstBatch(all) })),
     commit: (result, signal) => retry(() => commit(result), signal),
