@@ -1,4 +1,7 @@
-/** Every error code of the language, with its default message and its fix. */
+/**
+ * Every error code of the workflow language, with its default message and its fix. The first digit is the group:
+ * 1 syntax, 2 names and variables, 3 arguments of steps, 4 run time, 5 journal, migration and fork, 6 simulation.
+ */
 export const CODES = {
   L1001: ["classes are not supported", "use records and functions"],
   L1002: ["`this` is not supported", "pass the record as an argument"],

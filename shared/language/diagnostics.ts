@@ -25,6 +25,7 @@ export function truncate(text: string, length: number = LIMITS.messageLength): s
 export function diagnose({ file, source }: SourceFile, { code, message, fix, at, step }: Problem): Diagnostic {
   return {
     code,
+    // L3023 (branches in an array) is the only warning.
     severity: code === "L3023" ? "warning" : "error",
     message: truncate(message ?? CODES[code][0]),
     fix: fix ?? CODES[code][1],
@@ -59,6 +60,7 @@ export class LanguageError extends CotalError {
   readonly diagnostics: readonly [Diagnostic, ...Diagnostic[]];
 
   constructor(first: Diagnostic, ...others: Diagnostic[]) {
+    // L5xxx codes are about a run's stored state, not about the request.
     const code = first.code.startsWith("L5") ? ErrorCode.FailedPrecondition : ErrorCode.BadRequest;
     const more = others.length > 0 ? ` (and ${others.length} more)` : "";
     super(code, headline(first) + more, { next: first.fix, outcome: Outcome.NotExecuted });

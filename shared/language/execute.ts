@@ -13,7 +13,7 @@ import type { Program } from "./program.ts";
 import { Halt } from "./runtime/meter.ts";
 import type { Execution, Host, RunResult, RunState } from "./types.ts";
 
-/** Halts that are not the program's failure. The run can continue with another host, journal or source. */
+/** Halts (see `codes.ts`) that are not the program's failure. Another host, journal or source lets the run continue. */
 const RESUMABLE: ReadonlySet<Code> = new Set(["L5001", "L5010", "L5011", "L5012", "L5022", "L5023", "L5024", "L5025"]);
 
 /** Starts or resumes a run. The host is first called after this function has returned. */
@@ -39,6 +39,7 @@ export async function dryWalk(
   const walk = new Walk(run, host, trace);
   const result = await Promise.race([runToEnd(program, new Branch(walk)), walk.allBlocked().then(() => undefined)]);
   walk.memory.release();
+  // In a dry walk, L5012 (released) means that the process had no memory to spare.
   if (walk.haltedBy?.code === "L5012") throw toCotalError(walk.haltedBy.cause);
   return { ...trace, result };
 }

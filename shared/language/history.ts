@@ -53,6 +53,7 @@ export async function planMigration(
     if (code === undefined) {
       orphans.push({ key, entry, verdict: KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
     } else if ((code === "L5003" || code === "L5004") && options.overrides?.includes(key)) {
+      // Only a spawn or an answered checkpoint can be overridden.
       orphans.push({ key, entry, verdict: "overridden" });
     } else {
       orphans.push({ key, entry, verdict: "rejected" });
@@ -62,6 +63,7 @@ export async function planMigration(
   return { errors, orphans, consumedThrough };
 }
 
+/** Returns the code with which an orphan blocks the migration, if any. `carried`: its notices were all delivered. */
 function orphanError({ kind, state, status, result }: JournalEntry, carried: boolean): Code | undefined {
   const mayHaveHappened = state === "pending" || status === "ok";
   switch (kind) {

@@ -1,4 +1,4 @@
-/** Validates and compiles a program. */
+/** Validates and compiles a workflow program. */
 import type * as ast from "acorn";
 import { canonicalDigest } from "../protocol/base/canonical.ts";
 import { type Main, compileMain } from "./compile/functions.ts";

@@ -57,6 +57,7 @@ function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value 
       if (calls >= LIMITS.callDepth) throw new Halt("L4101", `more than ${LIMITS.callDepth} calls are nested`);
       context.calls = calls + 1;
       const env = createEnv(scope, parent, context);
+      // `declarationsOf` lists a function expression's own name first.
       if (bindsOwnName) env.slots[0] = self;
       const result =
         context.calls % CALLS_PER_STACK === 0 ? Promise.resolve().then(() => invoke(env, args)) : invoke(env, args);

@@ -23,7 +23,7 @@ export type Compiler = {
   readonly builtins: ReadonlyMap<string, Value>;
   readonly expression: (node: Node, scope: Scope) => Closure;
   readonly function: (node: FunctionNode, scope: Scope) => (env: Env) => Value;
-  /** The number of nodes compiled so far for the current statement. */
+  /** The number of nodes compiled so far for the current statement. It determines the statement's cost (`metered`). */
   nodes: number;
 };
 
@@ -69,21 +69,21 @@ export function variable(node: ast.Identifier, innermost: Scope): Variable {
   let scope = innermost;
   for (; scope.parent && !scope.slots.has(name); scope = scope.parent) hops += 1;
   const slot = scope.slots.get(name) as number;
-  const ownerOf = (env: Env): Env => {
-    let owner = env;
-    for (let hop = 0; hop < hops; hop += 1) owner = owner.parent as Env;
-    if (owner.slots[slot] !== UNINITIALISED) return owner;
+  const declaringEnv = (env: Env): Env => {
+    let declaring = env;
+    for (let hop = 0; hop < hops; hop += 1) declaring = declaring.parent as Env;
+    if (declaring.slots[slot] !== UNINITIALISED) return declaring;
     env.context.at = positionOf(node);
     throw fault("L2004", `\`${name}\` is used before its declaration`);
   };
   return {
-    read: (env) => ownerOf(env).slots[slot] as Value,
+    read: (env) => declaringEnv(env).slots[slot] as Value,
     write: (value, env) => {
-      const owner = ownerOf(env);
-      if (owner.context.depth < env.context.depth) {
+      const declaring = declaringEnv(env);
+      if (declaring.context.depth < env.context.depth) {
         throw fault("L2032", `a branch cannot change \`${name}\`, which is declared outside it`);
       }
-      owner.slots[slot] = value;
+      declaring.slots[slot] = value;
     },
     initialise: (value, env) => void (env.slots[slot] = value),
   };

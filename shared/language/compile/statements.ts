@@ -162,7 +162,7 @@ function compileSwitch(node: ast.SwitchStatement, outer: Scope): Statement {
   });
 }
 
-/** Runs `handle` if the body throws something that a program may catch. Halts and cancellation pass through. */
+/** Runs `handle` if the body throws something that a program may catch. A `Halt` or a cancellation passes through. */
 function catching<T>(body: Closure<T>, handle: (error: ProgramError, env: Env) => Eventual<T>): Closure<T> {
   return (env) => {
     const { context } = env;

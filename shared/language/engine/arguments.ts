@@ -14,7 +14,7 @@ export type Arguments = {
 
 export function parseArguments(callee: string, signature: Signature, args: Value[], context: Context): Arguments {
   const parsed: Arguments = { name: "", input: {}, local: {} };
-  const take = (key: string, field: Field, value: Value): void => {
+  const addArgument = (key: string, field: Field, value: Value): void => {
     if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
     if (field.schema === undefined) {
       if (field.code && !(value instanceof Fn)) throw fault(field.code, `\`${key}\` must be a function`);
@@ -26,7 +26,7 @@ export function parseArguments(callee: string, signature: Signature, args: Value
     if (key === "name") parsed.name = result.data as string;
     else parsed.input[key] = result.data as Json;
   };
-  signature.params.forEach(([key, field], index) => take(key, field, args[index]));
+  signature.params.forEach(([key, field], index) => addArgument(key, field, args[index]));
   if (signature.options.size === 0) return parsed;
   const options = args[signature.params.length] ?? {};
   if (!isRecord(options)) throw fault("L3011", `the options of ${callee} must be a record, not ${describe(options)}`);
@@ -34,7 +34,7 @@ export function parseArguments(callee: string, signature: Signature, args: Value
     if (!signature.options.has(key)) throw fault("L3011", describeUnknown(key, signature));
   }
   signature.options.forEach((field, key) => {
-    if (field.required || options[key] !== undefined) take(key, field, options[key]);
+    if (field.required || options[key] !== undefined) addArgument(key, field, options[key]);
   });
   return parsed;
 }

@@ -21,18 +21,21 @@ export type BranchOutcome<T> =
   | { readonly status: "failed"; readonly error: ProgramError }
   | { readonly status: "cancelled" };
 
+/** What each branch is charged against the run's memory limit. */
 const BRANCH_BYTES = 2048;
 
 export class Branch implements Context {
   readonly walk: Walk;
   readonly meter: Meter;
   readonly path: string;
+  /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
   readonly occurrences = new Map<string, number>();
   depth = 0;
   calls = 0;
   at: Position = START;
   /** The run clock: the latest end of a step that this branch has awaited. */
   clock: number;
+  /** How many random numbers this branch has generated. */
   draws = 0;
   /** The `seq` of this branch's latest step. */
   lastSeq = -1;
@@ -96,6 +99,7 @@ export class Branch implements Context {
 
 function toHalt(cause: unknown): Halt {
   if (cause instanceof Halt) return cause;
+  // V8 reports a stack overflow as a `RangeError`. L4101 means "nested too deeply".
   if (cause instanceof RangeError) return new Halt("L4101", undefined, { cause });
   return new Halt("L4000", `the workflow engine failed: ${toCotalError(cause).message}`, { cause });
 }

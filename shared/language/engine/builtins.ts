@@ -50,6 +50,7 @@ function log(args: Value[], branch: Branch): undefined {
   const { walk, path, lastSeq } = branch;
   const parts = args.map((arg) => (isPrimitive(arg) ? String(arg) : serialize(arg, branch)));
   const text = truncate(join(parts, [" "], branch));
+  // If the journal has a later step of this branch, an earlier execution has already passed this call.
   const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
   walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
 }
@@ -83,7 +84,7 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
   }),
 );
 
-function bounded(value: Value, name: string, branch: Branch): Json {
+function recordableJson(value: Value, name: string, branch: Branch): Json {
   const json = toJson(value, name, branch);
   assertRecordable(json, `the run's ${name}`, branch);
   return json;
@@ -94,12 +95,12 @@ const COTAL_FUNCTIONS = {
   post: effect("post"),
   output: builtin(([value], branch) => {
     if (branch.depth > 0) throw fault("L2032", "a branch cannot set the run's output");
-    branch.walk.output = bounded(value, "output", branch);
+    branch.walk.output = recordableJson(value, "output", branch);
     return undefined;
   }),
 };
 
 /** Returns the value of `cotal` for one run. */
 export function cotalRecord(root: Branch): Value {
-  return Object.freeze({ input: bounded(root.walk.run.input ?? null, "input", root), ...COTAL_FUNCTIONS });
+  return Object.freeze({ input: recordableJson(root.walk.run.input ?? null, "input", root), ...COTAL_FUNCTIONS });
 }

@@ -22,7 +22,7 @@ import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branc
 import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
 
-/** The code and arguments of one branch. */
+/** The code and arguments of one branch, as opposed to its running state (`Branch`). */
 type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
 type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Json> };
 type Results = (readonly [key: string, value: Json])[];
@@ -43,7 +43,10 @@ export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
   return frozen({ winner: Array.isArray(branches) ? Number(key) : key, value });
 }
 
-/** Uses an item or its `id`. Text that is not a valid key, such as a path, is shortened and made unique by a hash. */
+/**
+ * The branch key of a `fanOut` item if the program gives none: a record's `id`, or else the item itself. Text that is
+ * not a valid key, such as a path, is shortened and made unique by a hash.
+ */
 const defaultKey = new Fn(([item], { meter }) => {
   const id = isRecord(item) ? item["id"] : item;
   if (typeof id !== "string" || isBranchKey(id)) return id;
@@ -182,14 +185,14 @@ async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Pr
     throw new Halt("L5022", `the recorded branch ${missing} of ${step.key} is missing`, { step: step.key });
   if (entry.branches && keys.size > entry.branches.length)
     throw step.diverged("has finished, but now has more branches");
-  const counts = ({ key }: Arm): boolean => (entry.cancel ? key === entry.cancel.winner : entry.status === "ok");
-  const losers = arms.filter((arm) => !counts(arm));
+  const isReplayed = ({ key }: Arm): boolean => (entry.cancel ? key === entry.cancel.winner : entry.status === "ok");
+  const losers = arms.filter((arm) => !isReplayed(arm));
   if (entry.branchDigest !== undefined && entry.branchDigest !== digestBodies(losers, step.branch)) {
     throw step.diverged("has finished, but the code of a losing branch has changed");
   }
   await traceLosers(step, losers);
   if (entry.status === "cancelled") throw CANCELLED;
-  const ended = await runArms(step, arms.filter(counts));
+  const ended = await runArms(step, arms.filter(isReplayed));
   if (ended.some(({ outcome }) => outcome.status !== entry.status) && !step.branch.cancelled) {
     throw step.diverged(`was recorded as ${entry.status}, but now ends differently`);
   }

@@ -41,6 +41,7 @@ export class Walk {
   readonly lastSeqByPath = new Map<string, number>();
   /** The effects that may be active at the host, by key. */
   readonly open = new Map<string, EffectRequest>();
+  /** The effects for which a branch is awaiting `Host.perform`. */
   readonly performing = new Set<EffectRequest>();
   /**
    * A run that is refused memory is stopped and resumed later. During an endpoint call that would leave the call's
@@ -53,6 +54,7 @@ export class Walk {
   /** Resolves when every append so far has succeeded or failed. */
   appended: Promise<void> = Promise.resolve();
   #nextSeq = 0;
+  /** Appends, brief host calls and `allBlocked` waits in progress. The run is not waiting while there are any. */
   #busy = 0;
   #replayed: Promise<void> | undefined;
 

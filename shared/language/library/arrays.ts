@@ -1,4 +1,7 @@
-/** The methods of arrays. Callbacks run one at a time, and each finishes before the next starts. */
+/**
+ * The array methods that a workflow can call. Callbacks run one at a time, and each finishes before the next starts.
+ * Calls to `context.meter` charge the work to the run's computation and memory limits.
+ */
 import { LIMITS } from "../limits.ts";
 import { tooDeep } from "../runtime/data.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
@@ -56,6 +59,7 @@ function finding(order: "forward" | "backward", select: (match: Match | undefine
 function searching(name: "includes" | "indexOf" | "lastIndexOf"): Method<Value[]> {
   return (self, args, context) => {
     const [wanted, from] = args;
+    // Charges for the worst case. Comparing with a longer string costs more per element.
     context.meter.read(self.length * (4 + (typeof wanted === "string" ? wanted.length / 8 : 0)));
     return args.length > 1 ? self[name](wanted, toNumber(from, context)) : self[name](wanted);
   };

@@ -1,4 +1,4 @@
-/** Durations, such as "30s". */
+/** Parses the durations that workflows use, such as "30s". */
 import { z } from "zod";
 
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -1,4 +1,4 @@
-/** The library functions that depend only on their arguments. */
+/** The built-in functions of the workflow language that depend only on their arguments. */
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { parseJson } from "../../protocol/base/json.ts";
 import { LIMITS } from "../limits.ts";
@@ -114,6 +114,7 @@ function unique([list]: Value[], context: Context): Value {
   for (const item of asArray(list)) {
     const { rank, key } = sortKey(item, context);
     const text = `${rank}${key}`;
+    // Long keys are hashed, because V8 looks up very long strings slowly.
     const id = text.length > LIMITS.fieldNameLength ? digestOf(text) : text;
     if (!firsts.has(id)) firsts.set(id, item);
   }
@@ -129,6 +130,7 @@ function range([first, second]: Value[], context: Context): Value {
   return numbers;
 }
 
+/** Charges parsed JSON to the run's memory, and records the current branch as its creator. */
 function registerParsed(value: Value, context: Context, depth: number): void {
   if (isPrimitive(value) || value instanceof Fn) return;
   if (depth > LIMITS.valueDepth) throw tooDeep("the JSON text");

@@ -1,4 +1,7 @@
-/** The parameters and options of every step and event. The validator checks literals against them, the engine the rest. */
+/**
+ * The parameters and options of every step and event. Literal arguments are checked against them before the run
+ * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
+ */
 import { z } from "zod";
 import { isChannel } from "../../protocol/base/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../protocol/base/grammar.ts";
@@ -10,6 +13,7 @@ import { Duration } from "./duration.ts";
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
   readonly schema?: z.ZodType;
+  /** The error code for an invalid value, instead of the default (`fieldCode`). */
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;

@@ -44,6 +44,7 @@ function scanning(name: string): Method<string> {
   };
 }
 
+/** A method whose result can be far longer than the string, so its length is checked first. */
 function growing(name: string, resultLength: (self: string, count: number) => number): Method<string> {
   const method = native(name);
   return (self, args, context) => {
@@ -55,6 +56,7 @@ function growing(name: string, resultLength: (self: string, count: number) => nu
 }
 
 function split(self: string, [separator, limit = -1]: Value[], context: Context): Value {
+  // As in JavaScript, the limit is an unsigned 32-bit number, so -1 means no limit.
   const count = Math.min(toNumber(limit, context) >>> 0, LIMITS.arrayLength + 1);
   if (separator === undefined) return created([self].slice(0, count), context);
   const pattern = toText(separator, context);

@@ -29,6 +29,7 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context): 
   if (path.length > LIMITS.valueDepth) throw tooDeep(String(path[0]));
   const copyMember = (member: Value, key: string | number): Json => {
     context.meter.allocate(typeof key === "number" ? SIZE.element : SIZE.field);
+    // Throws if the field name is not valid Unicode.
     if (typeof key === "string") copyAsJson(key, path, context);
     path.push(key);
     const copy = copyAsJson(member, path, context);
@@ -68,6 +69,7 @@ export function measure(value: Value, context: Context, depth = 0): number {
 /** Returns `write(value)`, after checking that the text will fit in a string. */
 export function serialize(value: Value, context: Context, write: (value: Value) => string = JSON.stringify): string {
   const minimum = measure(value, context);
+  // Above the limit, `allocateString` throws before the text is built.
   if (minimum > LIMITS.stringLength) context.meter.allocateString(minimum);
   const text = write(value);
   context.meter.allocateString(text.length);

@@ -21,7 +21,7 @@ export class Halt extends Error {
 /** Estimated sizes in bytes. */
 export const SIZE = { character: 2, element: 16, field: 64, object: 64 } as const;
 
-/** Reading or creating this many bytes costs one unit of the step budget. */
+/** Reading or creating this many bytes costs one unit of the computation budget (`stepBudget`). */
 const BYTES_PER_UNIT = 512;
 
 export class Meter {

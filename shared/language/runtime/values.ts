@@ -141,6 +141,7 @@ export function defineField<T>(record: Record<string, T>, key: string, value: T)
 export function setField(record: ValueRecord, key: string, value: Value, context: Context): void {
   if (key.length > LIMITS.fieldNameLength)
     throw new Halt("L4102", `a field name exceeds ${LIMITS.fieldNameLength} characters`);
+  // JavaScript would treat such a record as a promise.
   if (key === "then" && value instanceof Fn) throw fault("L4021");
   if (Object.hasOwn(record, key)) context.meter.read(SIZE.field);
   else context.meter.allocate(SIZE.field);

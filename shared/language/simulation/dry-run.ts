@@ -1,4 +1,4 @@
-/** Simulates a whole run. */
+/** Simulates a whole workflow run, with scripted answers and a virtual clock instead of real agents and endpoints. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { execute } from "../execute.ts";
 import { describeSteps } from "../history.ts";

@@ -141,6 +141,7 @@ function checkFanOut({ arguments: [items, body, options] }: ast.CallExpression, 
     for (const node of worktreesIn(body)) report("L3022", node);
   }
   if (!hasKnownKeys(options) || optionOf(options, "key")) return;
+  // Without a `key` option, a record needs an `id` to serve as its key, and an array has no key at all.
   const keyless = membersOf(items).find(
     (item) => item.type === "ArrayExpression" || (hasKnownKeys(item) && !optionOf(item, "id")),
   );

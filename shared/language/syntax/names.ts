@@ -13,6 +13,7 @@ import {
   targetsOf,
 } from "./tree.ts";
 
+/** JavaScript globals that workflows lack, with the replacement to suggest. A key lists names separated by spaces. */
 const HOST_GLOBALS = new Map(
   Object.entries({
     console: "`log`",
@@ -59,6 +60,7 @@ function operandsOf(node: Node): Node[] {
   if (node.type === "MemberExpression" && !node.computed) return [node.object];
   if (node.type === "Property" && !node.computed) return [node.value];
   if (node.type === "LabeledStatement") return [node.body];
+  // `new` is reported already, so `new Error(...)` needs no second error for `Error`.
   if (node.type === "NewExpression" && node.callee.type === "Identifier" && node.callee.name === "Error")
     return node.arguments;
   return /^(?:Break|Continue|Class|Import|Meta|ExportSpecifier|ExportAll)/.test(node.type) ? [] : childrenOf(node);

@@ -101,6 +101,7 @@ function checkLineBreaks(node: Node, source: string, report: Report): void {
   } else if (node.type === "CallExpression" || node.type === "MemberExpression") {
     const [before, next] =
       node.type === "CallExpression" ? [node.callee, node.arguments[0]] : [node.object, node.property];
+    // Look for a line break just before the `(` or `[`, ignoring comments and the closing parentheses of `before`.
     const gap = source.slice(before.end, next?.start ?? node.end).replace(/\/\/.*|\/\*[^]*?\*\//g, "");
     const opening = gap.search(/[^\s)]/);
     const space = gap.slice(gap.lastIndexOf(")", opening) + 1, opening);
