@@ -41,7 +41,6 @@ async function readGrantedActor(ledger: Ledger, who: Principal): Promise<ActiveA
     : undefined;
 }
 
-/** A static space has no actor rows, so the capabilities come from the ACL row. */
 async function readMintedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
   const head = await readHead(ledger, who);
   if (head?.value.state !== "active") return undefined;

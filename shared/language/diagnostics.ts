@@ -25,7 +25,6 @@ export function truncate(text: string, length: number = LIMITS.messageLength): s
 export function diagnose({ file, source }: SourceFile, { code, message, fix, at, step }: Problem): Diagnostic {
   return {
     code,
-    // L3023 (branches in an array) is the only warning.
     severity: code === "L3023" ? "warning" : "error",
     message: truncate(message ?? CODES[code][0]),
     fix: fix ?? CODES[code][1],

@@ -53,7 +53,6 @@ export async function planMigration(
     if (code === undefined) {
       orphans.push({ key, entry, verdict: KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
     } else if ((code === "L5003" || code === "L5004") && options.overrides?.includes(key)) {
-      // Only a spawn or an answered checkpoint can be overridden.
       orphans.push({ key, entry, verdict: "overridden" });
     } else {
       orphans.push({ key, entry, verdict: "rejected" });

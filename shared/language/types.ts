@@ -154,7 +154,6 @@ export type JournalEntry = {
   readonly status?: "ok" | "failed" | "cancelled" | "refused";
   readonly result?: Json;
   readonly error?: StepError;
-  /** What `Host.prepare` returned. */
   readonly external?: Json;
   /** The latest observation of a `waitUntil`. Earlier ones are in the step's earlier entries. */
   readonly observations?: readonly { readonly n: number; readonly at: number; readonly value: Json }[];
@@ -162,9 +161,7 @@ export type JournalEntry = {
   readonly cancel?: { readonly winner: string; readonly losers: readonly string[] };
   /** A hash of the source of a race's losing branches. */
   readonly branchDigest?: string;
-  /** The keys of a scope's branches. */
   readonly branches?: readonly string[];
-  /** Set once a conclave's channel is closed. */
   readonly closed?: boolean;
   readonly startedAt: number;
   readonly endedAt?: number;

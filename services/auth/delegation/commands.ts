@@ -74,7 +74,6 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   });
 }
 
-/** The returned function throws if the caller exceeds `RATE`, or if this process is not the authority plane. */
 function rateLimiter(deps: DelegationDeps): (caller: Pick<Caller, "uid">, action: string) => Promise<void> {
   const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
   return ({ uid }, action) => {

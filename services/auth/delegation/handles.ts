@@ -203,7 +203,6 @@ async function assertMayRevoke(
   throw denied("you neither issued nor hold this handle", "ask its issuer or the operator to revoke it");
 }
 
-/** Removes a handle from the `handle-list` of its chain's first issuer and of every holder in the chain. */
 async function unlist(deps: DelegationDeps, source: string): Promise<void> {
   const chain = await readChain(deps.ledger, source);
   const lender = chain && (await readAnchor(deps.ledger, chain[0].issuer.keyId))?.lifecycleUid;

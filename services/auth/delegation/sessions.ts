@@ -166,7 +166,6 @@ const credentialsOf = (
   ...issuers.map((uid) => [uid, credentials.serving] as const),
 ];
 
-/** Records the final state, revokes both credentials, closes their connections and removes the list entry. */
 async function finish(deps: DelegationDeps, entry: Delegation, state: FinalState): Promise<void> {
   const { ledger } = deps;
   const { source } = entry;

@@ -52,7 +52,6 @@ async function retiringHeads({ ledgerPage }: Deps, from?: number): Promise<Unfin
   });
 }
 
-/** `free` means that the row shows no unfinished operation. */
 type Classification = UnfinishedOperation | "free" | "unreadable";
 
 async function classifyPage(

@@ -77,7 +77,6 @@ export async function resumeCheckpoint(
   return settled;
 }
 
-/** Whether `by` is the checkpoint's holder: the actor that it is waiting for. */
 export function isHolder(
   { settings }: ResumeContext,
   { spec: { holder } }: StoredCheckpoint,

@@ -39,7 +39,6 @@ export function createWaitingList({ store, names }: CheckpointStore): WaitingLis
   const count = (endpoint: string): number => counts.get(endpoint) ?? 0;
   const oneAtATime = pLimit(1);
   const filter = recordFilter("cp", "status");
-  /** The next stream sequence to read. At 1, the list is rebuilt from the start. */
   let cursor = 1;
 
   const refresh = async (): Promise<WaitingEntry[]> => {

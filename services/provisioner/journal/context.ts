@@ -28,7 +28,6 @@ import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
   readonly self: Incarnation;
-  /** True in an open space, which has no authentication. */
   readonly isOpen: boolean;
   readonly hooks: JournalHooks;
   readonly resumeCheckpoint: (
@@ -101,7 +100,6 @@ export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: Subm
   return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 
-/** Caches an acceptance for `findAcceptance`. Most of the request is left out, to save memory. */
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {
   const { v, id, op, goalId, from } = fact.request;
   const { endpoint, command } = op;

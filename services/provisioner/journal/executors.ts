@@ -114,7 +114,6 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
   } catch (error) {
     if (!isConflict(error)) throw error;
   }
-  // The status row already exists, so the goal was started or cancelled before.
   const status = await readStatusRow(journal, goal);
   const isElsewhere = !isTerminal(status.row.state) && status.row.executor?.instanceId !== instanceId;
   if (isElsewhere && (await signalExecutor(journal, goal, status.row))) return DROP;

@@ -22,7 +22,6 @@ const MAX_CACHED = 1024;
 const verifyInThreadPool = promisify(verify);
 
 type Claim = Pick<Send, "ingress" | "service" | "principal" | "epoch">;
-/** What decides a caller's permissions: the service's policy for the caller, and the caller's state in the ledger. */
 type Authority = { readonly policy: Policy; readonly actor: ActiveActor | undefined };
 type SharedRead = { isSent: boolean; readonly result: Promise<Authority | undefined> };
 
@@ -87,7 +86,6 @@ export class Access {
       throw refuse("grant_denied");
   }
 
-  /** Reads the caller's permissions, joining a queued read only if that has not been sent yet (invariant 1). */
   #current(service: number, principal: number): Promise<Authority | undefined> {
     const id = `${service} ${principal}`;
     const latest = this.#latest.get(id);
@@ -106,7 +104,6 @@ export class Access {
 
   async #read(service: number, principal: number): Promise<Authority | undefined> {
     const reading = this.#store.read(service, servingKey.policy(principal));
-    // For a principal not seen before, wait for the policy first: without one, the ledger need not be read.
     if (!this.#lastKeys.has(principal) && (await reading) === undefined) return undefined;
     const [policy, actor] = await Promise.all([
       reading,

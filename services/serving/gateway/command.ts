@@ -57,7 +57,6 @@ function isFinal({ rejection, operation }: Progress): boolean {
   return rejection !== undefined || (operation !== undefined && operation.value.phase !== "pending");
 }
 
-/** `input` is the request's position in the stream. `isNew` is false if an earlier attempt stored it. */
 type Accepted = { readonly input: number; readonly isNew: boolean };
 
 async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
@@ -76,7 +75,6 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
       exhausted = "storage_full";
     }
   }
-  // A quota is exhausted, so succeed only if this is a retry of a stored request.
   const input = await findInput(realm, caller, send.sequence, frame);
   if (input === undefined) throw refuse(exhausted);
   return { input, isNew: false };

@@ -14,7 +14,6 @@ import { requireRun } from "./access.ts";
 
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
 const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
-/** Clears every reason for a run to wait, so that a host loads it at once. */
 const LOAD_NOW = { paused: undefined, wake: undefined, retry: undefined };
 
 export function assertUnfinished({ runId, end }: RunRow): void {

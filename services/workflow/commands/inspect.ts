@@ -11,7 +11,6 @@ import { waitForRow } from "../store/run-table.ts";
 import { accessOf, requireRun } from "./access.ts";
 
 const DEFAULT_PAGE = 50;
-/** A run counts as stuck if it is paused, or after this many consecutive failures to make progress. */
 const STUCK_FAILURES = 5;
 /** A page ends with the step that exceeds this size. */
 const PAGE_BYTES = 192 * 1024;

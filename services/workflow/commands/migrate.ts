@@ -58,7 +58,6 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   return { ...plan, entries: run.journal.length };
 }
 
-/** Sets `heldUntil`, waits for the run's driver to release it, then runs `work`. */
 async function whileHeld<T>(host: HostContext, runId: string, work: (row: RunRow) => Promise<T>): Promise<T> {
   const { table, stopping: signal } = host;
   const heldUntil = host.now() + HOLD_MS;

@@ -103,7 +103,6 @@ function watchPeers({ id, store: { nc, space }, stopping }: HostContext, onAband
         misses = 0;
         await pause(PING_INTERVAL_MS, stopping);
       } catch (error) {
-        // No responders means that the host has disconnected, so further pings are pointless.
         misses += error instanceof NoRespondersError ? PING_ATTEMPTS : 1;
       }
     }

@@ -29,7 +29,6 @@ import { chatPosition } from "./waits.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
-/** The error code that the program sees for each failure. See `shared/language/codes.ts`. */
 const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
   permit: "L4001",
   down: "L4002",
@@ -138,7 +137,6 @@ const callManager = async (run: EffectContext, command: string, args: object): P
 const stopGoal = (run: EffectContext, { requestId }: RecordedStep): Promise<void> =>
   cancelGoal(run, { endpoint, requestId });
 
-/** The implementation of both `turn` and `ask`. */
 const prompting: Effect<"turn" | "ask"> = {
   prepare: async (run, { input: { agent } }) => {
     // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.

@@ -19,7 +19,6 @@ const SLOWEST_POLL_MS = pollInterval(30_000);
 /** Long timers are rearmed, because they do not advance while the machine is suspended. */
 const MAX_TIMER_MS = 60_000;
 const CONCURRENT_READS = 32;
-/** Literal subjects that agree in this many leading tokens share one wildcard subscription. */
 const SHARED_TOKENS = 4;
 
 type Stop = () => void;

@@ -26,7 +26,6 @@ export type GovernedHost = ReceiptOptions & {
   readonly stopping: AbortSignal;
 };
 
-/** Only a goal has `seq`, the stream sequence of its stored submission. */
 export const isGoal = (call: CallContext): call is ActionContext => "seq" in call;
 
 /** Reads a trust anchor. While the provisioner is unavailable, retries for as long as the request lasts. */

@@ -9,7 +9,6 @@ import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, va
 
 /** Evaluates a target, then `source`, and stores the value. */
 type Binder = (source: Closure, env: Env) => Eventual<undefined>;
-/** `initialise` is for a declaration, and `write` for an assignment to an existing variable. */
 type Mode = "initialise" | "write";
 
 export function compileKey(node: ast.MemberExpression, scope: Scope): Closure {
@@ -110,7 +109,6 @@ export function compileAssignment(node: ast.AssignmentExpression, scope: Scope):
     const store = compileStore(node.left, scope, "write");
     return chain(right, (value, env) => after(store(value, env), () => value));
   }
-  // The part before `=`: for example `+` or `??`, and empty for a plain assignment.
   const operator = node.operator.slice(0, -1);
   const needsRight = NEEDS_RIGHT[operator];
   const combine = operator === "" || needsRight ? undefined : operatorFrom(BINARY, operator);

@@ -21,7 +21,6 @@ export type BranchOutcome<T> =
   | { readonly status: "failed"; readonly error: ProgramError }
   | { readonly status: "cancelled" };
 
-/** What each branch is charged against the run's memory limit. */
 const BRANCH_BYTES = 2048;
 
 export class Branch implements Context {

@@ -50,7 +50,6 @@ function log(args: Value[], branch: Branch): undefined {
   const { walk, path, lastSeq } = branch;
   const parts = args.map((arg) => (isPrimitive(arg) ? String(arg) : serialize(arg, branch)));
   const text = truncate(join(parts, [" "], branch));
-  // If the journal has a later step of this branch, an earlier execution has already passed this call.
   const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
   walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
 }

@@ -18,7 +18,6 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   return after(step.readyToAct(), () => (kind === "turn" || kind === "ask" ? takeTurn(step) : performAndRecord(step)));
 }
 
-/** The persona may be a record, `{ persona, model?, variant? }`, whose fields are then merged into the input. */
 export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
   const { persona } = args.input;
   return runEffect("spawn", isObject(persona) ? { ...args, input: { ...args.input, ...persona } } : args, branch);
@@ -26,7 +25,6 @@ export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
 
 export function runCheckpoint(args: Arguments, branch: Branch): Eventual<Value> {
   const { onExpiry, to } = args.input;
-  // Escalation and `to` must be used together.
   if ((onExpiry === "escalate") !== (to !== undefined)) throw fault("L3044");
   return after(runEffect("checkpoint", args, branch), (result) => {
     if (!isExpired(result) || onExpiry === "proceed") return result;

@@ -7,7 +7,6 @@ import { LIMITS } from "../limits.ts";
 import { Halt } from "../runtime/meter.ts";
 import type { AnswerSchema, EffectOutcome } from "../types.ts";
 
-/** The outcome of an effect that the host did perform: a success or a failure. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
 
 export function failure(code: Code, message: string = CODES[code][0]): Extract<Completion, { status: "failed" }> {

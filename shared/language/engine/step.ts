@@ -13,7 +13,6 @@ import { never } from "./walk.ts";
 function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
   const { hashed } = STEP_SIGNATURES[kind];
   let fields: ValueRecord = input;
-  // Scopes and conclaves hash their own kind and name, which are not part of the input.
   if (hashed.includes("kind")) fields = { ...input, kind, name };
   // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
   else if (kind === "checkpoint" && input["onExpiry"] !== "escalate") fields = { ...input, onExpiry: undefined };

@@ -41,7 +41,6 @@ export class Walk {
   readonly lastSeqByPath = new Map<string, number>();
   /** The effects that may be active at the host, by key. */
   readonly open = new Map<string, EffectRequest>();
-  /** The effects for which a branch is awaiting `Host.perform`. */
   readonly performing = new Set<EffectRequest>();
   /**
    * A run that is refused memory is stopped and resumed later. During an endpoint call that would leave the call's

@@ -59,7 +59,6 @@ function finding(order: "forward" | "backward", select: (match: Match | undefine
 function searching(name: "includes" | "indexOf" | "lastIndexOf"): Method<Value[]> {
   return (self, args, context) => {
     const [wanted, from] = args;
-    // Charges for the worst case. Comparing with a longer string costs more per element.
     context.meter.read(self.length * (4 + (typeof wanted === "string" ? wanted.length / 8 : 0)));
     return args.length > 1 ? self[name](wanted, toNumber(from, context)) : self[name](wanted);
   };

@@ -130,7 +130,6 @@ function range([first, second]: Value[], context: Context): Value {
   return numbers;
 }
 
-/** Charges parsed JSON to the run's memory, and records the current branch as its creator. */
 function registerParsed(value: Value, context: Context, depth: number): void {
   if (isPrimitive(value) || value instanceof Fn) return;
   if (depth > LIMITS.valueDepth) throw tooDeep("the JSON text");

@@ -13,7 +13,6 @@ import { Duration } from "./duration.ts";
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
   readonly schema?: z.ZodType;
-  /** The error code for an invalid value, instead of the default (`fieldCode`). */
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;

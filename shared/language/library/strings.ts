@@ -44,7 +44,6 @@ function scanning(name: string): Method<string> {
   };
 }
 
-/** A method whose result can be far longer than the string, so its length is checked first. */
 function growing(name: string, resultLength: (self: string, count: number) => number): Method<string> {
   const method = native(name);
   return (self, args, context) => {

@@ -8,7 +8,6 @@ import { type Answer, type Script, placeholder } from "./script.ts";
 
 type Timed = Completion & { readonly endedAt: number };
 type Timer = { readonly outcome: Timed; readonly fire: (outcome: Timed) => void };
-/** An agent's remaining turns, and the time after which it may not start one. */
 type Permits = { turns: number; readonly until: number };
 
 export class Simulator implements Host {
