@@ -7,6 +7,8 @@
  * 1. A caller that has run out is slowed only while others use the daemon, or while its own requests fail.
  * 2. Its requests then wait, unparsed and in order. They are refused only if too many wait, or for too long.
  * 3. A caller that keeps sending despite refusals is reported as flooding. Its excess requests then get no reply.
+ * 4. For a minute after that, it may burst and queue only a few requests, and is reported again at the first refusal.
+ *    Otherwise it would save up a full bucket each time that it is disconnected.
  */
 import { LRUCache } from "lru-cache";
 import { type CpuMeter, createCpuMeter } from "./cpu-meter.ts";
@@ -57,8 +59,9 @@ const MAX_WAITING_BYTES = 16 * 1024 * 1024;
 /** After this many failures in a row, a caller loses its burst allowance. */
 const MAX_FAILURES = 256;
 const REFUSALS = { burst: 2000, perMinute: 30_000 };
-/** A caller that flooded this recently is reported at its first refusal. */
+/** How long a caller is restricted after a flood, and the size of its bucket and queue meanwhile (invariant 4). */
 const FLOOD_MEMORY_MS = 60_000;
+const BURST_AFTER_FLOOD = 32;
 const REPORT_MS = 100;
 const MAX_CALLERS = 10_000;
 
@@ -94,9 +97,11 @@ export function createRequestBudget({
     if (caller === undefined) callers.set(name, (caller = newCaller(name)));
     return caller;
   };
+  const hasFlooded = (caller: Caller): boolean => now() - caller.reportedAt < FLOOD_MEMORY_MS;
   const mayStart = (caller: Caller): boolean => {
     const time = now();
-    caller.tokens = Math.min(capacity, caller.tokens + ((time - caller.refilledAt) * perSecond) / 1000);
+    const maxTokens = hasFlooded(caller) ? Math.min(capacity, BURST_AFTER_FLOOD) : capacity;
+    caller.tokens = Math.min(maxTokens, caller.tokens + ((time - caller.refilledAt) * perSecond) / 1000);
     caller.refilledAt = time;
     if (activity.hasOthers(caller.name)) return caller.tokens >= 1 && caller.runningReads < MAX_RUNNING_READS;
     return caller.tokens >= 1 || caller.failures === 0;
@@ -122,11 +127,10 @@ export function createRequestBudget({
     });
   };
   const refuse = (caller: Caller, reply: () => void): void => {
-    const sinceReport = now() - caller.reportedAt;
-    if (sinceReport >= FLOOD_MEMORY_MS && refusals.wait(caller.name) === 0) {
+    if (!hasFlooded(caller) && refusals.wait(caller.name) === 0) {
       refusals.take(caller.name);
       reply();
-    } else if (sinceReport >= REPORT_MS) {
+    } else if (now() - caller.reportedAt >= REPORT_MS) {
       caller.reportedAt = now();
       caller.waiting.length = 0;
       caller.waitingBytes = 0;
@@ -160,7 +164,8 @@ export function createRequestBudget({
         if (caller.tokens > capacity / 2 && request.kind !== "background") activity.record(name);
         return start(caller, request);
       }
-      const isFull = caller.waiting.length >= MAX_WAITING || caller.waitingBytes >= MAX_WAITING_BYTES;
+      const maxWaiting = hasFlooded(caller) ? BURST_AFTER_FLOOD : MAX_WAITING;
+      const isFull = caller.waiting.length >= maxWaiting || caller.waitingBytes >= MAX_WAITING_BYTES;
       if (isFull) return refuse(caller, request.refuse);
       caller.waiting.push({ request, since: now() });
       caller.waitingBytes += request.bytes;

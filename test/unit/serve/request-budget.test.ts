@@ -88,6 +88,18 @@ test("a caller that ignores refusals is reported once, and is served again after
   expect(send("flood", 1).ran).toBe(1);
 });
 
+test("a flooder that returns gets a small burst and is reported at once, until a minute has passed", async () => {
+  const { send, floods } = setUp();
+  const floodAfter = async (ms: number) => {
+    await vi.advanceTimersByTimeAsync(ms);
+    send("light", 1);
+    return { ...send("flood", 10_000) };
+  };
+  await floodAfter(0);
+  expect([await floodAfter(30_000), floods.length]).toEqual([{ ran: 32, refused: 0 }, 2]);
+  expect(await floodAfter(60_000)).toMatchObject({ ran: 500 });
+});
+
 test.each([
   ['{"v":1}', "o.a"],
   ['{"stream":"CHAT_main","seq":1}', ""],
