@@ -4,6 +4,8 @@
  * Invariants
  * 1. Posts keep their order. A delayed post is above the marker, so the next writer reads it again after a crash.
  * 2. The oldest page is released early if too much is waiting, so a backlog is copied at full speed.
+ * 3. Posts that need no such delay, but arrive faster than they can be copied one by one, are collected for a moment.
+ *    A batch costs the broker about the same whatever its size, so a stream of tiny ones would slow live delivery.
  */
 import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
 import { REPORT_INTERVAL_MS } from "../../../shared/protocol/chat/handled.ts";
@@ -12,13 +14,15 @@ import type { Posts } from "../fanout/posts.ts";
 export const COPY_DELAY_MS = REPORT_INTERVAL_MS + 500;
 /** The time between reads while posts are delayed. Joins and leaves wait for the next read. */
 const READ_INTERVAL_MS = 250;
+/** The time between reads while each one finds several posts (invariant 3). */
+export const COLLECT_MS = 25;
 const MAX_POSTS = 4000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
 export type DelayedPosts = {
   /** Reads a page, and returns the posts that are due. Without `shouldDelay`, all are. */
   readonly next: (shouldDelay: boolean) => Promise<readonly StoredEntry[]>;
-  /** How long to wait before calling `next` again, or `undefined` if no post is delayed. */
+  /** How long to wait before calling `next` again, or `undefined` to wait for the next post. */
   readonly pauseMs: () => number | undefined;
 };
 
@@ -27,10 +31,11 @@ type DelayedPage = { readonly entries: readonly StoredEntry[]; readonly bytes: n
 /** `now` returns monotonic milliseconds. */
 export function delayPosts(posts: Posts, now: () => number): DelayedPosts {
   const pages: DelayedPage[] = [];
-  let [count, totalBytes] = [0, 0];
+  let [count, totalBytes, lastReadCount] = [0, 0, 0];
   return {
     next: async (shouldDelay) => {
       const entries = await posts.next();
+      lastReadCount = entries.length;
       if (entries.length > 0) {
         const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
         pages.push({ entries, bytes, dueAt: now() + COPY_DELAY_MS });
@@ -48,7 +53,7 @@ export function delayPosts(posts: Posts, now: () => number): DelayedPosts {
       return due;
     },
     pauseMs: () => {
-      if (pages.length === 0) return undefined;
+      if (pages.length === 0) return lastReadCount > 1 && !posts.hasBacklog() ? COLLECT_MS : undefined;
       return posts.hasBacklog() ? 0 : READ_INTERVAL_MS;
     },
   };

@@ -1,6 +1,6 @@
 /** Reports of posts handled live, and the delay that gives them time to arrive. */
 import { expect, test } from "vitest";
-import { COPY_DELAY_MS, delayPosts } from "../../../services/delivery/handled/delayed-posts.ts";
+import { COLLECT_MS, COPY_DELAY_MS, delayPosts } from "../../../services/delivery/handled/delayed-posts.ts";
 import { BUSY_KEYS, BUSY_MEMBERS, createHandledReports } from "../../../services/delivery/handled/reports.ts";
 import { createInFlightMessages } from "../../../shared/client/inbox/in-flight.ts";
 import { createSeen } from "../../../shared/client/inbox/seen.ts";
@@ -52,4 +52,15 @@ test("posts are released in order when they are due, too large or no longer dela
   expect(await next(true)).toEqual([2, 3]);
   expect(await next(false)).toEqual([4, 5]);
   expect(posts.pauseMs()).toBeUndefined();
+});
+
+test.each([
+  { found: 1, hasBacklog: false, pauseMs: undefined },
+  { found: 2, hasBacklog: false, pauseMs: COLLECT_MS },
+  { found: 2, hasBacklog: true, pauseMs: undefined },
+])("a read of $found posts, with backlog $hasBacklog, is followed by a pause of $pauseMs", async (read) => {
+  const post = { seq: 1, subject: "", timeMs: 0, headers: undefined, data: new Uint8Array() };
+  const page = Array.from({ length: read.found }, () => post);
+  const posts = delayPosts({ next: async () => page, hasBacklog: () => read.hasBacklog }, () => 0);
+  expect([await posts.next(false), posts.pauseMs()]).toEqual([page, read.pauseMs]);
 });
