@@ -169,6 +169,11 @@ export function provisionerRows(scope: ServeScope): Row[] {
       pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
     ]),
     ...[names.chat, names.dm, names.dlv].map((stream) => pub(store, jsApi.streamUpdate(stream), "§8 history limits")),
+    pub(
+      store,
+      jsApi.consumerCreateFiltered(names.chat, "*", spaceSubjects(scope.space).chatAll),
+      "§8 preview an age limit",
+    ),
     ...[names.dm, names.dlv, names.task].flatMap((stream) => [
       pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "§8 durables per lifecycle and role"),
       pub(store, jsApi.consumerInfo(stream, "*"), "§8 verify consumer configuration"),

@@ -45,7 +45,7 @@ export async function limitsPreview(context: SpaceContext, args: LimitsChange): 
   const stream = streamOf(names)[args.store];
   const { before, after } = await resolveChange(context, stream, args);
   const filter = { chat: spaceSubjects.chatAll, dm: spaceSubjects.instAll, delivery: spaceSubjects.dlvAll }[args.store];
-  const { subjects, whole } = await previewLimits(store, stream, after, { filter, useConsumer: args.store !== "chat" });
+  const { subjects, whole } = await previewLimits(store, stream, after, { filter });
   const prefixLength = filter.length - 1;
   return {
     store: args.store,

@@ -14,7 +14,6 @@ import { jsApi } from "../../protocol/base/broker-subjects.ts";
 import { generateNonce } from "../../protocol/base/principals.ts";
 import { apiRequest, numberIn } from "../api.ts";
 import { type HistoryLimits, validateHistoryLimits } from "./limits.ts";
-import { directCount } from "../storage/pages.ts";
 import { subjectCounts } from "./subject-counts.ts";
 
 export type Removal = {
@@ -25,8 +24,6 @@ export type Removal = {
 
 export type PreviewOptions = {
   readonly filter: string;
-  /** Counts through a consumer even if the stream allows direct gets, for a caller that may not read its messages. */
-  readonly useConsumer?: boolean;
   /** For tests: override the number of subjects checked for age, and the broker's clock. */
   readonly maxAgeChecks?: number;
   readonly nowMs?: number;
@@ -41,17 +38,16 @@ export async function previewLimits(
   nc: NatsConnection,
   stream: string,
   limits: HistoryLimits,
-  { filter, useConsumer = false, maxAgeChecks = MAX_AGE_CHECKS, nowMs }: PreviewOptions,
+  { filter, maxAgeChecks = MAX_AGE_CHECKS, nowMs }: PreviewOptions,
 ): Promise<Removal> {
-  const { atMs, config } = await validateHistoryLimits(nc, stream, limits);
+  const { atMs } = await validateHistoryLimits(nc, stream, limits);
   const counts = await subjectCounts(nc, stream, filter);
   const { maxAgeSeconds, maxPerSubject } = limits;
-  const countFrom = config["allow_direct"] === true && !useConsumer ? directCount : consumerCount;
   const since = maxAgeSeconds === null ? undefined : (nowMs ?? atMs) - maxAgeSeconds * 1000;
   const toCheck = since === undefined ? [] : counts.bySubject.slice(0, maxAgeChecks);
   const recentCounts = new Map<string, number>();
   await mapConcurrent(toCheck, CONCURRENCY, async ([subject]) => {
-    recentCounts.set(subject, await countFrom(nc, stream, subject, since ?? 0));
+    recentCounts.set(subject, await consumerCount(nc, stream, subject, since ?? 0));
   });
   const subjects = counts.bySubject.flatMap(([subject, stored]) => {
     const kept = Math.min(stored, maxPerSubject ?? stored, recentCounts.get(subject) ?? stored);
@@ -61,7 +57,7 @@ export async function previewLimits(
   return { subjects: subjects.toSorted((a, b) => b.messages - a.messages), whole };
 }
 
-/** Creates a short-lived consumer and reads its pending count. */
+/** Creates a short-lived consumer and reads its pending count, because the provisioner may not get messages. */
 async function consumerCount(nc: NatsConnection, stream: string, subject: string, sinceMs: number): Promise<number> {
   const name = `count_${generateNonce(randomBytes)}`;
   const config = {

@@ -91,9 +91,9 @@ describe("W8.15 by age", () => {
   test("counts messages by their timestamps", async () => {
     const had = await stored();
     expect(await preview({ store: "delivery", maxAgeSeconds: 2 * HOUR })).toMatchObject({ messages: 0, whole: true });
-    const told = await previewLimits(store, dlv, age, { useConsumer: true, filter, nowMs: later() });
+    const told = await previewLimits(store, dlv, age, { filter, nowMs: later() });
     expect(told.subjects.map(({ messages, kept }) => [messages, kept])).toEqual(had.map((count) => [count, 0]));
-    // Direct gets count the same way as a consumer does.
+    expect(await preview({ store: "chat", maxAgeSeconds: 2 * HOUR })).toMatchObject({ messages: 0, whole: true });
     const chat = await previewLimits(store, "CHAT_main", age, {
       filter: "cotal.main.chat.>",
       nowMs: later(),
@@ -111,19 +111,19 @@ describe("W8.15 by age", () => {
     const { message } = answer.json() as { message: { time: string } };
     // The limit falls right before the second.
     const nowMs = Date.parse(message.time) + 2 * HOUR * 1000;
-    const told = await previewLimits(store, dlv, age, { useConsumer: true, filter: subject, nowMs });
+    const told = await previewLimits(store, dlv, age, { filter: subject, nowMs });
     expect(told.subjects).toEqual([{ subject, messages: 1, kept: 1 }]);
   });
 
   test("reports when there are too many subjects to check", async () => {
-    const told = await previewLimits(store, dlv, age, { useConsumer: true, filter, nowMs: later(), maxAgeChecks: 2 });
+    const told = await previewLimits(store, dlv, age, { filter, nowMs: later(), maxAgeChecks: 2 });
     expect(told.whole).toBe(false);
     expect(told.subjects).toHaveLength(2);
   });
 
   test("its temporary broker resources expire", async () => {
     const [first] = members as [Minted];
-    await previewLimits(store, dlv, age, { useConsumer: true, filter, nowMs: later() });
+    await previewLimits(store, dlv, age, { filter, nowMs: later() });
     const names = async () =>
       (await store.request(`$JS.API.CONSUMER.NAMES.${dlv}`, "")).json() as { consumers: string[] };
     await until("no counting consumer is left", async () => {

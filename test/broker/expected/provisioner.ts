@@ -193,6 +193,7 @@ function inStore(who: Who): Expected {
           `$JS.API.CONSUMER.RESET.${name}_${s}.*`,
         ),
       ),
+      ...pub(`$JS.API.CONSUMER.CREATE.CHAT_${s}.*.cotal.${s}.chat.>`),
       ...read.flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`, `$JS.API.DIRECT.GET.${stream}`)),
       ...pub(`$KV.cotal_channels_${s}.>`, `$KV.cotal_leases_${s}.>`),
       // The only records it writes: contracts, service records and governance heads.
@@ -245,7 +246,7 @@ function inStore(who: Who): Expected {
         `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.x`,
         `$JS.API.CONSUMER.CREATE.DM_${s}`,
       ),
-      ...pub(`$JS.API.CONSUMER.CREATE.CHAT_${s}.x.cotal.${s}.chat.>`, `$JS.API.CONSUMER.DURABLE.CREATE.DM_${s}.x`),
+      ...pub(`$JS.API.CONSUMER.MSG.NEXT.CHAT_${s}.x`, `$JS.API.CONSUMER.DURABLE.CREATE.DM_${s}.x`),
       // It reads all records, but has no access to the ledger or messages.
       ...[
         "uid.x",
