@@ -1,6 +1,5 @@
 /** Looks at all pools of a space: for the `pools` command, and periodically for metrics and to expire items. */
 import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { parseEntry } from "../../../shared/broker/journal/facts.ts";
 import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import {
@@ -9,7 +8,6 @@ import {
   type PoolItemInfo,
   type PoolsArgs,
 } from "../../../shared/protocol/pool/commands.ts";
-import { PoolItem } from "../../../shared/protocol/pool/records.ts";
 import { poolOfDurable, submissionOfItem } from "../../../shared/protocol/pool/subjects.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
 import type { Journal } from "../journal/context.ts";
@@ -39,7 +37,8 @@ export async function sweepPools(journal: Journal): Promise<void> {
 async function expireOldest(pool: Pool): Promise<number | undefined> {
   let expired = 0;
   for await (const entry of pool.entries()) {
-    const item = parseEntry(PoolItem, entry);
+    const item = await pool.readItem(entry);
+    if (item === undefined) continue;
     if (Date.now() < item.workExpiry || expired === MAX_EXPIRED_PER_SWEEP) return item.acceptedAt;
     await pool.withdraw(pool.subjects.keyOf(entry.subject), item, EXPIRED);
     expired += 1;

@@ -8,15 +8,13 @@
  */
 import type { Msg } from "@nats-io/transport-node";
 import type { LRUCache } from "lru-cache";
-import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
 import { shortAckSubject } from "../../../shared/protocol/base/ack-subject.ts";
 import { AckBody, nakBody } from "../../../shared/protocol/base/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
 import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
 import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
 import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/protocol/pool/commands.ts";
-import { type LeaseRow, PoolItem, type WorkFact } from "../../../shared/protocol/pool/records.ts";
+import type { LeaseRow, WorkFact } from "../../../shared/protocol/pool/records.ts";
 import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
 
 /** One request of an authorised worker. */
@@ -36,8 +34,8 @@ const deadlineFor = ({ settings }: WorkerCall, workExpiry: number): number =>
 export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease | undefined> {
   const { pool, worker } = call;
   const key = pool.subjects.keyOf(message.subject);
-  const item = PoolItem.safeParse(parseJson(message.data)).data;
-  if (item === undefined) throw unreadableRowError(message.subject);
+  const item = await pool.readItem(message);
+  if (item === undefined) return undefined;
   const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, request } = item;
   if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
   const ackSubject = shortAckSubject(message.reply ?? "");

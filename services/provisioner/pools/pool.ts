@@ -5,23 +5,33 @@
  * Invariants
  * 1. An item's first result wins.
  * 2. An item's lease row exists before its result, so creating the row proves that the item has not finished.
- * 3. An item leaves the queue only after its result is stored.
+ * 3. An item leaves the queue only after its result is stored. A message that was never accepted is not an item.
  */
 import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
 import { isConflict } from "../../../shared/broker/errors.ts";
 import { poolConsumer } from "../../../shared/broker/journal/consumers.ts";
-import { createFact, parseEntry, readFact } from "../../../shared/broker/journal/facts.ts";
+import { createFact, parseEntry, readDecision, readFact } from "../../../shared/broker/journal/facts.ts";
 import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
 import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { bucketStream } from "../../../shared/protocol/base/names.ts";
 import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
 import type { AcceptanceFact } from "../../../shared/protocol/journal/facts.ts";
 import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
-import { type ItemOrigin, LeaseRow, WorkFact, encodeItem, originOf } from "../../../shared/protocol/pool/records.ts";
 import {
+  type ItemOrigin,
+  LeaseRow,
+  PoolItem,
+  WorkFact,
+  encodeItem,
+  originOf,
+} from "../../../shared/protocol/pool/records.ts";
+import {
+  ITEM_KEY,
   type PoolRef,
   type PoolSubjects,
+  poolRoute,
   poolSubjects,
   submissionOfItem,
 } from "../../../shared/protocol/pool/subjects.ts";
@@ -85,6 +95,20 @@ export class Pool {
     for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) yield entry;
   }
 
+  /** Reads a corrupt item from its acceptance instead. If there is none, removes the message and returns `undefined`. */
+  async readItem({ subject, data }: Pick<StoredEntry, "subject" | "data">): Promise<PoolItem | undefined> {
+    const item = PoolItem.safeParse(parseJson(data)).data;
+    if (item !== undefined) return item;
+    const { journal, ref } = this;
+    const key = this.subjects.keyOf(subject);
+    const fact = ITEM_KEY.test(key) ? await readDecision(journal, submissionOfItem(ref.endpoint, key)) : undefined;
+    if (fact?.decision === "accepted" && fact.route === poolRoute(ref.pool))
+      return PoolItem.parse(parseJson(encodeItem(fact)));
+    await this.#dequeue(key);
+    journal.hooks.onFault(new CotalError(ErrorCode.FailedPrecondition, `removed ${subject}: it is not a pool item`));
+    return undefined;
+  }
+
   async readLease(key: string): Promise<StoredLease | undefined> {
     const entry = await leaderLast(this.journal.store, this.#records, this.subjects.lease(key));
     return entry && { row: parseEntry(LeaseRow, entry), revision: entry.seq };
@@ -118,13 +142,17 @@ export class Pool {
 
   /** Ends an item without a worker's result, whether or not it is leased. Returns the result that was stored first. */
   async withdraw(key: string, origin: ItemOrigin, outcome: GoalOutcome): Promise<WorkFact> {
-    const { store, names } = this.journal;
     const unleased = LeaseRow.parse({ ...origin, fencingToken: 0, leaseDeadline: 0 });
     const last = (await this.writeLease(key, unleased)) ? undefined : await this.readLease(key);
     const result = await this.settle(key, { ...unleased, fencingToken: last?.row.fencingToken ?? 0 }, outcome);
+    await this.#dequeue(key);
+    return result;
+  }
+
+  async #dequeue(key: string): Promise<void> {
+    const { store, names } = this.journal;
     const entry = await leaderLast(store, names.epw, this.subjects.item(key));
     if (entry !== undefined) await deleteMessage(store, names.epw, entry.seq);
-    return result;
   }
 }
 

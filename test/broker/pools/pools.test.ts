@@ -7,7 +7,7 @@ import type { Session } from "../../../shared/client/index.ts";
 import { type WorkFunction, defineAction, startWorker, z } from "../../../shared/endpoint/index.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { type Lease, TakeAnswer, VerdictsAnswer } from "../../../shared/protocol/pool/commands.ts";
-import { poolDurable } from "../../../shared/protocol/pool/subjects.ts";
+import { poolDurable, poolSubjects } from "../../../shared/protocol/pool/subjects.ts";
 import { aborted, collect } from "../../support/jobs-endpoint.ts";
 import { runJournal } from "../../support/journal-rig.ts";
 import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
@@ -16,7 +16,7 @@ import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 
 const POOLS = [
-  ...["shared", "large", "manual", "edited"].map((name) => textPool(name, { leaseMs: 600_000 })),
+  ...["shared", "large", "manual", "edited", "corrupt"].map((name) => textPool(name, { leaseMs: 600_000 })),
   textPool("short", { leaseMs: 1000, maxAttempts: 2 }),
   textPool("renewed", { leaseMs: 8000 }),
   textPool("small", { capacity: 5 }),
@@ -170,6 +170,19 @@ test("PC.03 PD.04 an edited consumer stops admission and leasing until it is res
   expect(await takeOne(ann, "edited")).toMatchObject({ args: "text" });
 }, 60_000);
 
+test("a corrupt item is read from its acceptance, and one that was never accepted is removed", async () => {
+  const [store, subjects] = [await space.store(), poolSubjects("main", { endpoint, pool: "corrupt" })];
+  const goal = await submit("corrupt", "text");
+  await expectDepth("corrupt", 1);
+  const { streams } = await jetstreamManager(store);
+  const { subject = "" } = (await streams.getMessage("EPW_main", { last_by_subj: subjects.allItems })) ?? {};
+  await streams.purge("EPW_main", { filter: subject });
+  for (const each of [subject, `${subject}-unknown`, subjects.item("malformed")]) await store.request(each, "{");
+  await work(ann, "corrupt", async (text) => text);
+  await expectDepth("corrupt", 0);
+  expect(await goal.result()).toBe("text");
+}, 60_000);
+
 test("a worker that cannot work fails to start, with the reason", async () => {
   const denied = { code: "permission-denied", next: `grant it the capability ${endpoint}:worker` };
   await expect(work(pools.caller, "shared", async () => "")).rejects.toMatchObject(denied);
@@ -196,5 +209,5 @@ test("PC.01 a virtual endpoint has only pools, and a revision can change their c
   await submit("small", "");
   const filter = "svc.com_example_pools.*.spec";
   const specs = await collect(allRows(await space.store(), "cotal_records_main", { filter, limit: 9 }));
-  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 48 } });
+  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 54 } });
 });
