@@ -1,17 +1,33 @@
 /** Claims a manager's data directory, which holds its instance id and whether it runs agents. */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { tryLock } from "../../shared/trust/file-lock.ts";
 import { readOrCreateUid, writePrivate } from "../../shared/trust/folder.ts";
 import type { SpaceScope } from "../../shared/service/scope.ts";
 import type { ManagerSettings } from "./config.ts";
+import { adoptRunner } from "./runner/control/handle.ts";
 
 /** Returns the function that releases the lock. */
 export function lockDirectory(data: string, next: string): () => void {
   const release = tryLock(join(data, "lock"));
   if (release === undefined) throw notExecuted(ErrorCode.Conflict, `another manager is using ${data}`, next);
   return release;
+}
+
+/**
+ * Stops the runners that a killed manager left, if this one shuts down before it has adopted them. Does nothing while
+ * another manager uses the directory.
+ */
+export async function stopUnadoptedRunners(data: string): Promise<void> {
+  const agents = join(data, "agents");
+  const release = existsSync(agents) ? tryLock(join(data, "lock")) : undefined;
+  if (release === undefined) return;
+  try {
+    await Promise.all(readdirSync(agents).map(async (id) => (await adoptRunner(join(agents, id)))?.stop()));
+  } finally {
+    release();
+  }
 }
 
 /** An instance's execution mode never changes (§9), because the agents that it has would be left without a manager. */

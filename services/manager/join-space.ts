@@ -72,7 +72,7 @@ export async function joinSpace(
   return { settings, runsAgents, instance, rail, services };
 }
 
-function settingsFor(space: string, templates: ManagerSettings): ManagerSettings {
+export function settingsFor(space: string, templates: ManagerSettings): ManagerSettings {
   const fill = (template: string): string => template.replaceAll("{space}", space);
   const workspace = resolve(fill(templates.workspace));
   const personas = resolve(workspace, fill(templates.personas));

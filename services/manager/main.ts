@@ -2,6 +2,8 @@
 import { runService } from "../../shared/service/run.ts";
 import { exportTraces } from "../../shared/service/tracing.ts";
 import { managerConfig } from "./config.ts";
+import { stopUnadoptedRunners } from "./instance.ts";
+import { settingsFor } from "./join-space.ts";
 import { openSpace } from "./open-space.ts";
 import { retireAndExit } from "./retire.ts";
 import { managerTelemetry } from "./telemetry.ts";
@@ -10,5 +12,11 @@ void runService("manager", managerConfig, (context) => {
   if (context.values.retire) return retireAndExit(context);
   const telemetry = managerTelemetry(context);
   const tracing = exportTraces("manager", context);
-  return (scope) => tracing.then(() => openSpace(scope, context.values, telemetry(scope.space)));
+  const directories = new Set<string>();
+  const stopRunners = () => Promise.all([...directories].map(stopUnadoptedRunners));
+  context.releasers.push("the agents", stopRunners, context.values.drainMs);
+  return (scope) => {
+    directories.add(settingsFor(scope.space, context.values).data);
+    return tracing.then(() => openSpace(scope, context.values, telemetry(scope.space), context.stopping));
+  };
 });

@@ -40,10 +40,12 @@ import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/c
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
+/** `shutdown` aborts when the process starts to drain. `scope.signal` does so only after the space has stopped. */
 export async function openSpace(
   scope: SpaceScope,
   templates: ManagerSettings,
   telemetry: Telemetry,
+  shutdown: AbortSignal,
 ): Promise<OpenedSpace> {
   const onDisconnect: (() => void)[] = [];
   const joined = await joinSpace(scope, templates, () => onDisconnect.forEach((listener) => listener()));
@@ -57,7 +59,7 @@ export async function openSpace(
   };
   const sessions = sessionGrants(routing, callOn(rail), instance.me.uid);
   const local = runsAgents
-    ? startHosting(scope, joined, routing, sessions, telemetry)
+    ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);
   void repeat(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   const buckets = bucketAccess(scope, instance);
@@ -94,7 +96,7 @@ function startHosting(
   { settings, services, rail }: JoinedSpace,
   routing: RoutingContext,
   sessions: SessionGrants,
-  telemetry: Telemetry,
+  { telemetry, shutdown }: { readonly telemetry: Telemetry; readonly shutdown: AbortSignal },
 ): HostApi {
   const context = hostContext(settings, {
     ...services,
@@ -107,7 +109,7 @@ function startHosting(
     agents,
     sessions,
   );
-  scope.onStop(() => agents.close(scope.signal.aborted ? "stop" : "keep"));
+  scope.onStop(() => agents.close(shutdown.aborted ? "stop" : "keep"));
   scope.onClose(closed);
   void activateOnDemand(context, agents, () => readPools(callOn(rail)));
   void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing));

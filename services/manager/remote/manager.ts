@@ -8,7 +8,7 @@ import { PEER_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts
 import { handlersOf, serveEndpoint } from "../../../shared/serve/serve.ts";
 import { type HostApi, runHostOperation } from "../host-api.ts";
 import type { HostSettings } from "../host/context.ts";
-import { lockDirectory } from "../instance.ts";
+import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";
 import { operationsWithoutExecution } from "../no-execution.ts";
 import { type Hosting, startRemoteHosting } from "./hosting.ts";
 import { Link, type LinkOptions } from "./link.ts";
@@ -64,6 +64,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
     await hosting?.close(signal.reason === "keep" ? "keep" : "stop");
     await link.close();
     unlock?.();
+    if (settings && signal.aborted && signal.reason !== "keep") await stopUnadoptedRunners(settings.data);
   }
 }
 

@@ -1,4 +1,6 @@
 /** Agents survive the loss of their program, runner or manager, and a shutdown. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type Agents, agentFailure } from "../../../shared/client/agents/index.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
@@ -10,6 +12,7 @@ import {
   expectOnlyListedRunners,
   killManager,
 } from "../../support/manager-scenarios.ts";
+import { freePort } from "../../support/nats-server.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 const POLL = { timeout: 60_000, interval: 200 };
@@ -119,4 +122,25 @@ test("A.11 a second process cannot serve the same instance", async () => {
   const duplicate = space.startManager("second");
   await expect.poll(duplicate.log, POLL).toContain("another manager is using");
   await duplicate.kill();
+});
+
+test("SIGTERM stops a manager's agents, even before it has adopted them", async () => {
+  const data = join(space.root, "third");
+  const runners = () => processesUsing(data).filter((line) => line.includes("runner/main"));
+  const first = space.startManager("third");
+  await first.ready;
+  const on = readFileSync(join(data, "instance"), "utf8").trim();
+  await agents.spawn({ persona: "helper", name: "stopping", on });
+  expect(runners()).toHaveLength(1);
+  await first.kill("SIGTERM");
+  expect(runners()).toEqual([]);
+
+  const killed = space.startManager("third");
+  await untilAgent(agents, "stopping", { state: "idle" });
+  await killed.kill();
+  const waiting = space.startManager("third", { COTAL_SERVERS: `nats://127.0.0.1:${await freePort()}` });
+  await expect.poll(waiting.log, POLL).toContain('"msg":"started"');
+  expect(runners()).toHaveLength(1);
+  await waiting.kill("SIGTERM");
+  expect(runners()).toEqual([]);
 });
