@@ -8,6 +8,7 @@
  *    only the agents of runs.
  * 3. `not-found` is definite. If the manager that has the name does not answer, the error is `unavailable`.
  */
+import { isCode } from "../../../shared/broker/errors.ts";
 import type { AgentRef } from "../../../shared/protocol/api/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
@@ -42,10 +43,21 @@ export async function assertAdmin({ state }: RoutingContext, caller: Caller): Pr
 }
 
 /** Whether the caller is a managed agent, or a run that one started. */
-export async function actsForAgent({ state }: RoutingContext, { principal, uid }: Caller): Promise<boolean> {
+export async function actsForAgent(
+  { state, identities }: RoutingContext,
+  { principal, uid }: Caller,
+): Promise<boolean> {
   if (isRunActor(principal.actor)) return !(await state.isUsersRun({ principal, uid }));
   const row = await state.name(principal.owner, principal.actor).read();
-  return row !== undefined && "lifecycleUid" in row && row.lifecycleUid === uid;
+  if (row === undefined || row.state === "released") return false;
+  if (row.state !== "claimed" && row.lifecycleUid === uid) return true;
+  // A remote manager can leave its agent's UID out of the row, or claim a person's name. The auth service knows which.
+  try {
+    return (await identities.resume({ ...principal, secretDigest: row.secretDigest })).uid === uid;
+  } catch (thrown) {
+    if (isCode(thrown, ErrorCode.NotFound)) return false;
+    throw thrown;
+  }
 }
 
 export async function readName(context: RoutingContext, caller: Caller, ref: AgentRef): Promise<NameRow> {
