@@ -1,18 +1,43 @@
 /** Checks the managers and their agents. The operator sees counts, but no agent's name or log. */
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
 import { isLive } from "../../shared/client/rpc/registry.ts";
 import { type ManagerInfo, StatusAnswer } from "../../shared/protocol/api/manager-shapes.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../shared/protocol/remote/remote-contract.ts";
 import type { Rail } from "../connection/operator.ts";
 import { plural } from "../output/text.ts";
+import type { Note } from "./server-findings.ts";
 
 const warning = (message: string, next: string): Finding => ({ check: "agents", level: "warning", message, next });
 
-export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): Promise<Finding[]> {
+export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): Promise<(Finding | Note)[]> {
   // The manager is optional, and other checks report a registry that cannot be read.
   const registered = await endpoints.endpoints(EndpointName.Manager).catch(() => []);
   if (!registered.some(isLive)) return [];
-  const { managers, unreachable } = StatusAnswer.parse((await endpoints.call(EndpointName.Manager, "status", {})).data);
+  addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
+  const ask = async (command: string): Promise<unknown> =>
+    (await endpoints.call(EndpointName.Manager, command, {})).data;
+  const [status, remotes] = await Promise.all([ask("status"), ask("remote-list")]);
+  return [
+    ...fleetFindings(StatusAnswer.parse(status)),
+    ...RemoteListAnswer.parse(remotes).managers.flatMap(remoteFindings),
+  ];
+}
+
+function remoteFindings({ instanceId, name, owner, family, status }: RemoteManager): (Finding | Note)[] {
+  const [check, which] = ["remote managers", `${name} (id ${instanceId}) of ${owner}`];
+  if (status?.degraded !== undefined) {
+    const next = "ask its owner to read its output; it keeps its agents, and recovers once the cause is fixed";
+    return [{ check, level: "warning", message: `${which} is degraded: ${status.degraded}`, next }];
+  }
+  if (status !== undefined) return [];
+  const next = `if it is gone for good, run cotal manager remove ${instanceId}`;
+  // People switch their machines off, but environments and platform managers should stay up.
+  return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${which} is offline`, next }];
+}
+
+function fleetFindings({ managers, unreachable }: StatusAnswer): Finding[] {
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
   const findings = unreachable.map((id) =>

@@ -4,6 +4,7 @@ import { runService } from "../../shared/service/run.ts";
 import { authConfig } from "./config.ts";
 import { edgeSettings } from "./edge-settings.ts";
 import { openSpace } from "./open-space.ts";
+import { authorityTelemetry } from "./telemetry/authorities.ts";
 import { chatTelemetry } from "./telemetry/chat.ts";
 import { claimTelemetry } from "./telemetry/claim.ts";
 import { evidenceTelemetry } from "./telemetry/evidence.ts";
@@ -21,6 +22,7 @@ void runService("auth", authConfig, (context) => {
   const evidence = evidenceTelemetry(context);
   const claim = claimTelemetry(context);
   const resume = resumeTelemetry(context, faults);
+  const authorities = authorityTelemetry(context);
   return (scope) => {
     const { space } = scope;
     const { onChat, onSweep } = chat(space);
@@ -38,6 +40,7 @@ void runService("auth", authConfig, (context) => {
       edge: { ...edge(space), onChat },
       onPlane: claim(space),
       onResume: resume(space),
+      onAuthorities: authorities(space),
     });
   };
 });

@@ -41,6 +41,7 @@ import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts
 import { startDelegation } from "./delegation/commands.ts";
 import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 import { startAuthorities } from "./managers/commands.ts";
+import type { AuthoritySample } from "./telemetry/authorities.ts";
 import { serviceAuthorityHandlers } from "./managed/services.ts";
 
 export type OpenSpaceOptions = HoldOptions & {
@@ -49,6 +50,7 @@ export type OpenSpaceOptions = HoldOptions & {
   readonly chat: { readonly slotsPerOwner: number };
   readonly edge: EdgeSettings;
   readonly maxHandleDays?: number;
+  readonly onAuthorities: AuthoritySample;
 };
 
 export type AuthSpace = OpenedSpace & {
@@ -117,7 +119,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
-      ...startAuthorities(scope, { ...planeDeps, authority }, keys),
+      ...startAuthorities(scope, { ...planeDeps, authority }, keys, options.onAuthorities),
       ...serviceAuthorityHandlers(planeDeps, keys),
       ...startDelegation(scope, {
         ...planeDeps,

@@ -20,6 +20,7 @@ export const LABEL_NAMES = [
   "command",
   "endpoint",
   "face",
+  "family",
   "class",
   "profile",
   "stream",

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
 import { signedIn } from "../../cli/signed-in.ts";
 import { managerEnv } from "../../launcher/managed-agents.ts";
+import { readPlane } from "../../launcher/plane-record.ts";
 import { daemonEnv } from "../../launcher/plane-settings.ts";
 import { type AgentInfo, type Agents, agentsOf } from "../../shared/client/agents/index.ts";
 import { type SessionCredentials, type Session, connect } from "../../shared/client/index.ts";
@@ -79,6 +80,11 @@ export async function startManagedSpace(
         () => received.some((message) => message.includes(text)) || received.join("\n"),
         WAIT_MS,
       ),
+    /** Fetches the metrics of a daemon that the launcher started. */
+    metrics: async (daemon: string): Promise<string> => {
+      const port = readPlane(state)?.children.find(({ name }) => name === daemon)?.health;
+      return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    },
     /** Opens a session of another owner. */
     openStranger: async (subject: string, capabilities: string): Promise<Session> => {
       const { owner } = (await open(credentialsOf(state, subject, "first"))).me.principal;

@@ -21,6 +21,7 @@ export function beginPlane(space: TestSpace, over: Partial<OpenSpaceOptions> = {
     edge: {} as OpenSpaceOptions["edge"],
     onPlane: nothing,
     onResume: nothing,
+    onAuthorities: nothing,
     ...over,
   };
   return openScope(scopeOptions("auth", space), (scope) => openSpace(scope, options));

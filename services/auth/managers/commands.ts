@@ -20,6 +20,7 @@ import { denied } from "../managed/delegator.ts";
 import type { Authority } from "../plane/authority-type.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
 import { servingDeps } from "../plane/serving.ts";
+import type { AuthoritySample } from "../telemetry/authorities.ts";
 import { admitEnvironment, bindAgent } from "./environments.ts";
 import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
 
@@ -27,7 +28,12 @@ type CheckDeps = PlaneDeps & { readonly authority: Pick<Authority, "check"> };
 
 const SWEEP_MS = pollInterval(15_000);
 
-export function startAuthorities(scope: SpaceScope, plane: CheckDeps, keys: AuthKeys): HandlerTable {
+export function startAuthorities(
+  scope: SpaceScope,
+  plane: CheckDeps,
+  keys: AuthKeys,
+  onSample: AuthoritySample,
+): HandlerTable {
   const { space, log } = scope;
   const deps: RegistrationDeps = {
     ...plane,
@@ -40,7 +46,7 @@ export function startAuthorities(scope: SpaceScope, plane: CheckDeps, keys: Auth
     if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
     return assertHoldsPlane(deps).then(run);
   };
-  void sweepUntilStopped(scope, deps);
+  void sweepUntilStopped(scope, deps, onSample);
   return handlersOf(AUTHORITY_CLUSTER, {
     "manager-register": async (args, { caller }) => {
       const key = `${args.owner} ${args.family === "manager-service" ? args.installation : args.environmentId}`;
@@ -79,7 +85,7 @@ export async function checkRemoteManager(
 }
 
 /** Returns a function that makes one pass. Each pass reads only the rows that have changed. */
-export function authoritySweep(deps: PlaneDeps): () => Promise<void> {
+export function authoritySweep(deps: PlaneDeps, onSample?: AuthoritySample): () => Promise<void> {
   const unrevoked = new Map<string, AuthorityRow>();
   let next: number | undefined;
   return async () => {
@@ -93,16 +99,18 @@ export function authoritySweep(deps: PlaneDeps): () => Promise<void> {
       }
       hasMore = page.cursor !== undefined;
     }
+    onSample?.([...unrevoked.values()]);
     const due = [...unrevoked.values()].filter((row) => !isInForce(row, deps.now()));
     await Promise.all(due.map(({ instanceId }) => revokeInstanceAuthority(deps, instanceId)));
   };
 }
 
-async function sweepUntilStopped(scope: SpaceScope, deps: PlaneDeps): Promise<void> {
-  const [stopping, sweep] = [stopSignal(scope), authoritySweep(deps)];
+async function sweepUntilStopped(scope: SpaceScope, deps: PlaneDeps, onSample: AuthoritySample): Promise<void> {
+  const [stopping, sweep] = [stopSignal(scope), authoritySweep(deps, onSample)];
   while (!stopping.aborted) {
     try {
       if (deps.holdsPlane()) await sweep();
+      else onSample([]);
     } catch (err) {
       if (!stopping.aborted) scope.log.warn("Could not finish revoking an instance authority; retrying later", { err });
     }

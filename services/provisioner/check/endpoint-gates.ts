@@ -1,6 +1,6 @@
 /**
- * Reports endpoint instances whose registration appears stuck (§13.1). Registering freezes the instance's gate, which
- * blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
+ * Reports endpoint instances whose registration or revocation appears stuck (§13.1). Both freeze the instance's gate,
+ * which blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
  *
  * A takeover waits for the old process's credential to expire, so its gate may stay frozen `lifeSeconds` longer.
  */
@@ -52,11 +52,17 @@ const allowedMs = ({ kind }: HeldEndpointGate, lifeSeconds: number): number =>
 
 function gateFinding({ endpoint, instanceId, owner, kind, opId, sinceMs }: HeldEndpointGate): Finding {
   const since = new Date(sinceMs).toISOString();
+  // Only the revocation of an instance authority retires an endpoint's gate.
+  if (kind === "retirement") {
+    return warning(
+      CHECK,
+      `instance ${instanceId} of ${endpoint} may still be connected: its revocation has been unfinished since ${since}`,
+      "check that the delivery service and every broker server are running; the auth service retries automatically",
+    );
+  }
   return warning(
     CHECK,
     `instance ${instanceId} of ${endpoint} cannot get a credential: the ${kind} ${opId} of ${owner} has held its gate since ${since}`,
-    kind === "retirement"
-      ? `start ${endpoint} without an instance id to register a new instance`
-      : `if the process has exited, start ${endpoint} with the option instanceId: "${instanceId}" to complete the operation; other instances are unaffected`,
+    `if the process has exited, start ${endpoint} with the option instanceId: "${instanceId}" to complete the operation; other instances are unaffected`,
   );
 }

@@ -19,6 +19,7 @@ import { Link, type Register } from "../../../services/manager/remote/link.ts";
 import { type RemoteOptions, runRemoteManager, servePeers } from "../../../services/manager/remote/manager.ts";
 import type { Relay } from "../../../services/manager/relay/api.ts";
 import { type AgentInfo, type Agents, agentsOf, attach } from "../../../shared/client/agents/index.ts";
+import { agentExchange } from "../../../shared/client/auth/agent-exchange.ts";
 import type { UserCredentials } from "../../../shared/client/auth/identity.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
@@ -28,6 +29,7 @@ import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-contract.ts";
 import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
 import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
+import { matching } from "../../support/cli.ts";
 import { type ManagedSpace, credentialsOf, startManagedSpace } from "../../support/managed-space.ts";
 import {
   CAPABILITIES,
@@ -153,6 +155,7 @@ test("W136R.04 a manager that cannot renew reports it, keeps its agents and star
   isSignedOut = true;
   await expect.poll(laptop.isDegraded, POLL).toBe(true);
   expect((await space.plane.run("manager", "list")).out).toContain("degraded: your sign-in expired");
+  expect((await space.plane.run("doctor")).out).toMatch(/warning remote managers: laptop .* is degraded: your sign-in/);
   await expect(agents.spawn({ persona: "coder" })).rejects.toThrow("degraded");
   await expect(agents.control(resident, "restart")).rejects.toThrow("degraded");
   expect(await agents.turn({ agent: resident, prompt: "work 0" })).toMatchObject({ status: "done" });
@@ -196,7 +199,7 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   await link.refresh();
   const spawning = theirs.spawn({ persona: "any" }).catch(String);
   const { goal, relay, manager } = await launched.promise;
-  const { secretDigest } = newAgentSecret();
+  const { secret, secretDigest } = newAgentSecret();
   const claim = (name: string, change: object = {}) =>
     relay("writeName", {
       name,
@@ -218,13 +221,22 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   await expect(claim("cli", { state: "launching", lifecycleUid: session.me.uid })).rejects.toMatchObject(NOT_FOUND);
   expect(await relay("readName", "resident")).toBeNull();
   const enrol = (actor: string, change: object = {}) =>
-    relay("enrol", { actor, secretDigest, ...NO_PERMISSIONS, ...change });
+    relay("enrol", { actor, secretDigest, ...NO_PERMISSIONS, capabilities: ["spawn"], ...change });
   await expect(enrol("one")).rejects.toMatchObject(NOT_FOUND);
   expect([await claim("one"), await claim("two"), await claim("one", { agentId: "x" })]).toEqual([true, true, false]);
   await expect(enrol("one", { capabilities: ["serve"] })).rejects.toMatchObject(DENIED);
   const first = await enrol("one");
   expect(await enrol("one")).toEqual({ ...first, parent: { owner, actor: "cli", uid: session.me.uid } });
-  await expect(enrol("one", { capabilities: ["spawn"] })).rejects.toMatchObject({ code: "conflict" });
+  await expect(enrol("one", { capabilities: [] })).rejects.toMatchObject({ code: "conflict" });
+  // The name is still `claimed`, so its row does not show that this actor is an agent.
+  const login = { kind: "agent", space: "main", owner, actor: "one", secret } as const;
+  const agent = await space.open({ ...login, exchange: agentExchange(exchange().url) });
+  const setPersona = (caller: typeof agent) => caller.call("manager", "persona-set", { name: "any", text: null });
+  await expect(setPersona(agent)).rejects.toThrow("a managed agent cannot change personas");
+  await agent.close();
+  // Claiming a person's name does not make them an agent.
+  expect(await claim("cli")).toBe(true);
+  expect((await setPersona(session)).data).toMatchObject({ changed: false });
   await expect(enrol("two")).rejects.toMatchObject(DENIED);
   await expect(relay("signSession", { id: `${resident.owner}.cli`, lifecycleUid: uid })).rejects.toMatchObject(DENIED);
   answer.resolve(resident);
@@ -233,6 +245,7 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
   for (const actor of ["one", "one", "resident"]) await relay("retire", { actor, secretDigest });
   await expect(relay("resume", { actor: "one", secretDigest })).rejects.toMatchObject(NOT_FOUND);
   expect(await agents.get(resident)).toMatchObject({ pid: resident.pid, state: "idle" });
+  expect(await space.metrics("manager")).toContain('total{space="main",command="relay",result="permission-denied"}');
 });
 
 test("W131.19 a retirement-only manager ends its own agents, but only once their manager has stopped", async () => {
@@ -254,6 +267,17 @@ test("W131.19 a retirement-only manager ends its own agents, but only once their
   expect(log).toContain('"agent":"resident","outcome":"skipped-not-owned"');
   expect(log).toContain('"exitCode":0');
   expect(await space.agents.list()).toEqual({ agents: [], unreachable: [] });
+});
+
+test("the operator sees how many managers are registered, and which are offline", async () => {
+  expect(await space.plane.run("doctor")).toMatchObject({
+    code: 0,
+    err: matching(/note remote managers: faulty .* is offline/),
+  });
+  await expect.poll(() => space.metrics("auth"), POLL).toContain('family="manager-service",state="active"} 2');
+  const metrics = await space.metrics("auth");
+  expect(metrics).toContain('instance_authorities{space="main",family="manager-service",state="revoking"} 0');
+  expect(metrics).toContain('requests_total{space="main",command="manager-register",result="ok"}');
 });
 
 test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing it ends both", async ({ expect }) => {

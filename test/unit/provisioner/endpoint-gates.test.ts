@@ -1,11 +1,18 @@
 /** The check reports abandoned instance gates, but not registrations in progress (A.08). */
 import { describe, expect, test } from "vitest";
+import { servingDeps } from "../../../services/auth/plane/serving.ts";
 import { endpointGates } from "../../../services/provisioner/check/endpoint-gates.ts";
+import {
+  activateInstance,
+  renewInstance,
+  revokeAuthority,
+  stageInstance,
+} from "../../../shared/ledger/authority/operations.ts";
+import { bindAuthority } from "../../../shared/ledger/authority/records.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
-import { NOW_MS, OWNER } from "../../support/plane-dependencies.ts";
-import { ENDPOINT, assigned, gateOf, registered, servingOver, userKey } from "../../support/serving-dependencies.ts";
+import { NOW_MS, OWNER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
+import { ENDPOINT, assigned, registered, servingOver, userKey } from "../../support/serving-dependencies.ts";
 
 const MINUTE = 60_000;
 const LIFE = 600;
@@ -76,11 +83,24 @@ describe("A.08 frozen instance gates", () => {
     ]);
   });
 
-  test("A.08 recommends a new instance for a stalled retirement", async () => {
-    const { ledger, found, instanceId } = await taken();
-    const key = endpointKey.gate(ENDPOINT, instanceId);
-    ledger.put("auth", key, { ...gateOf(ledger, instanceId), op: { opId: "end-1", kind: "retirement" } });
-    expect(await found(MINUTE)).toMatchObject([{ next: expect.stringContaining("without an instance id") as string }]);
+  test("A.08 reports a revocation until the instance is confirmed disconnected", async () => {
+    const { ledger, found } = world();
+    const deps = servingDeps(memoryPlaneDeps(ledger.store()));
+    const ref = { family: "environment-manager", owner: OWNER, instanceId: "i".repeat(26) } as const;
+    await bindAuthority(deps, { ...ref, endpoint: "manager", name: "box" });
+    const process = { ...(await stageInstance(deps, ref, { userKey: A })), userKey: A };
+    await activateInstance(deps, ref, process);
+    await renewInstance(deps, ref, { ...process, inboxNonce: A, commands: [] });
+    const barrier = () => Promise.reject(new CotalError(ErrorCode.Unavailable, "delivery does not answer"));
+    await expect(revokeAuthority({ ...deps, barrier }, ref.instanceId)).rejects.toThrow("delivery does not answer");
+    expect(await found(MINUTE)).toMatchObject([
+      {
+        message: expect.stringContaining(`${ref.instanceId} of manager may still be connected`) as string,
+        next: expect.stringContaining("delivery service") as string,
+      },
+    ]);
+    await revokeAuthority({ ...deps, barrier: async () => undefined }, ref.instanceId);
+    expect(await found(MINUTE)).toEqual([]);
   });
 
   test("A.08 scans every page and reports malformed rows by key", async () => {

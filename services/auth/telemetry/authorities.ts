@@ -1,0 +1,23 @@
+/** The metric of instance authorities: those of remote managers, environments and user-owned services. */
+import type { Context } from "../../../shared/daemon/lifecycle.ts";
+import { type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { AuthorityFamily } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+
+/** Receives every authority that is not yet `revoked`. */
+export type AuthoritySample = (unrevoked: readonly AuthorityRow[]) => void;
+
+export function authorityTelemetry({ metrics }: Pick<Context<unknown>, "metrics">): (space: string) => AuthoritySample {
+  const authorities = metrics.gauge({
+    name: `${metrics.prefix}instance_authorities`,
+    help: "Remote managers, environments and user-owned services that are `active`, or `revoking` until they are confirmed disconnected. 0 unless this process holds the authority plane.",
+    labels: ["space", "family", "state"],
+  });
+  return (space) => (unrevoked) => {
+    for (const family of AuthorityFamily.options) {
+      const rows = unrevoked.filter((row) => row.family === family);
+      const active = rows.filter((row) => isInForce(row, Date.now())).length;
+      authorities.set({ space, family, state: "active" }, active);
+      authorities.set({ space, family, state: "revoking" }, rows.length - active);
+    }
+  };
+}
