@@ -161,4 +161,26 @@ describe.each([
     await cotal("actor", "grant", "caller", "--capability", "com.example.greeter");
     expect(await project.run("node", "greeter.js", server)).toContain('{"text":"hello alice"}');
   }, 120_000);
+
+  // Last, because it replaces the grant of `cli`.
+  test.runIf(createSource === packTarball)(
+    "a remote manager runs an agent by the guide's commands",
+    async ({ onTestFinished }) => {
+      const block = (text: string): string =>
+        blockWith("guides/remote-manager.md", text).replaceAll("npx ", "node_modules/.bin/");
+      await project.run("bash", "-ec", block("actor grant"));
+      const manager = execa("bash", ["-c", `exec ${block("# keeps running")}`], {
+        cwd: project.directory,
+        env: project.env,
+        extendEnv: false,
+        reject: false,
+      });
+      onTestFinished(() => void manager.kill());
+      await once(manager.stdout, "data");
+      expect(await project.run("bash", "-ec", block("spawn coder"))).toMatch(/Started coder.*laptop .* 1\/8 +ready/s);
+      manager.kill("SIGINT");
+      expect(await manager).toMatchObject({ exitCode: 0 });
+    },
+    120_000,
+  );
 });
