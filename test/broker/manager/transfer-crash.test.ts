@@ -93,7 +93,6 @@ test("cotal spawn --resume continues an agent's log and conversation on another 
       .split("\n")
       .filter((line) => line.includes("session/prompt"));
   await expect.poll(() => prompts().map((line) => line.includes("quince")), { timeout: 30_000 }).toEqual([true, false]);
-  await space.agents.despawn("next");
   await expect(space.agents.spawn({ persona: "helper", resume: "0".repeat(64) })).rejects.toThrow(
     "not have the transcript",
   );
@@ -134,6 +133,10 @@ test("W8.22 a damaged upload is discarded whole, and only an admin can have one 
   await transfer.uploadFrom(writer(), { ...upload, bytes: Buffer.from(upload.bytes).fill("x", 100, 102) }, START);
   await expect(receive(space.session)).rejects.toMatchObject({ code: "permission-denied" });
   await expect(receive()).rejects.toThrow("does not match its digest");
+  // Either manager may have answered.
+  const port = /"port":(\d+).*Health server listening/.exec(second.log())?.[1];
+  const metrics = (await space.metrics("manager")) + (await (await fetch(`http://127.0.0.1:${port}/metrics`)).text());
+  expect(metrics).toContain('command="transcript-receive",result="conflict"} 1');
   expect(await receive()).toEqual({ state: "uploading", ...START });
   await expectCompletes();
 });
