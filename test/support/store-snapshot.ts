@@ -4,6 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type Entry, api, dump } from "./raw-jetstream.ts";
+import { until } from "./until.ts";
 
 export type StreamPicture = {
   readonly config: unknown;
@@ -23,6 +24,14 @@ type ConsumerAnswer = {
   readonly ack_floor: { readonly stream_seq: number };
   readonly delivered: { readonly consumer_seq: number };
 };
+
+/** A daemon registers itself in the background after it reports ready. Wait for that before the first snapshot. */
+export function untilDaemonsRegistered(store: NatsConnection, space: string): Promise<void> {
+  return until("the daemons are registered", async () => {
+    const keys = (await dump(store, `KV_cotal_records_${space}`)).map(({ subject }) => subject).join("\n");
+    return ["provisioner", "delivery"].every((name) => new RegExp(`svc\\.${name}\\.\\w+\\.status`).test(keys));
+  });
+}
 
 export async function pictureOf(store: NatsConnection): Promise<Picture> {
   const names = (await api(store, "STREAM.NAMES"))["streams"] as string[];

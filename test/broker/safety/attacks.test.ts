@@ -9,7 +9,13 @@ import { HEADER_TRICKS, baits, patternTargets, targets } from "../../support/att
 import { type Tap, createProber, headerBlock, publishOptions, tap } from "../../support/probe.ts";
 import { type Answer, api, dump, put } from "../../support/raw-jetstream.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
-import { type Difference, type Picture, difference, pictureOf } from "../../support/store-snapshot.ts";
+import {
+  type Difference,
+  type Picture,
+  difference,
+  pictureOf,
+  untilDaemonsRegistered,
+} from "../../support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "../expected/kit.ts";
 import { until } from "../../support/until.ts";
 
@@ -36,6 +42,7 @@ beforeAll(async () => {
   const bobs = await space.connect(bobCredential);
   await put(bobs, `cotal.${S}.chat.${dot(bob)}.general`, "bob's post");
   await put(bobs, `cotal.${S}.inst.${dot(bob)}.${dot(bob)}`, "bob's letter to himself");
+  await untilDaemonsRegistered(store, S);
 }, 60_000);
 
 afterAll(() => space.stop());

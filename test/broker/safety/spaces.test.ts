@@ -6,7 +6,7 @@ import { frontRoot, personOf } from "../../support/holders.ts";
 import { createProber, tap } from "../../support/probe.ts";
 import { api, put } from "../../support/raw-jetstream.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
-import { type Difference, difference, pictureOf } from "../../support/store-snapshot.ts";
+import { type Difference, difference, pictureOf, untilDaemonsRegistered } from "../../support/store-snapshot.ts";
 import { type Person, caller, dash, dot } from "../expected/kit.ts";
 import { until } from "../../support/until.ts";
 
@@ -98,6 +98,7 @@ describe("W2.01 W9.02 two spaces", () => {
 
   test("an unrestricted user in beta changes nothing in alpha", async () => {
     const alpha = await space.store("alpha");
+    await untilDaemonsRegistered(alpha, "alpha");
     const before = await pictureOf(alpha);
     for (const nc of [await frontRoot(space, "beta"), await space.store("beta")]) {
       const all = targets("alpha", personOf(alice));
