@@ -173,7 +173,7 @@ describe("expiry of the provisioner's credentials", () => {
       await served.stopIntake();
       await served.close();
     }
-    expect([...told].toSorted()).toEqual(["desk", "front", "ledger", "state", "store"]);
+    expect([...told].toSorted()).toEqual(["desk", "front", "goals", "journal", "ledger", "state", "store"]);
   });
 
   test("a missed renewal stops it with a cause, and the next run serves", async () => {

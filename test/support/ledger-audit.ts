@@ -30,6 +30,9 @@ const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   chatsession: [ChatSessionRow],
 };
 
+/** Marks a one-time upgrade as done. It belongs to no operation. */
+const UPGRADE_MARKER = "stage.upgrade-developer-capabilities.activation";
+
 /** Checks rows from this sequence on and returns the sequence to resume from. */
 export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<number> {
   let next = from;
@@ -41,8 +44,12 @@ export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<n
       // Permanent rows must have no delete marker.
       expect(`${kind} ${key}`).toBe(`value ${key}`);
       const value: unknown = JSON.parse(new TextDecoder().decode(data));
-      const isWhole = (FAMILIES[family] ?? []).some((schema) => schema.safeParse(value).success);
-      expect([key, isWhole]).toEqual([key, true]);
+      if (key === UPGRADE_MARKER) {
+        expect(value).toEqual({ v: 1, at: expect.any(Number) });
+        continue;
+      }
+      const isValid = (FAMILIES[family] ?? []).some((schema) => schema.safeParse(value).success);
+      expect([key, isValid]).toEqual([key, true]);
       if (family === "cred") expect(value).toMatchObject({ lifecycleUid: first, credentialId: second });
       if (family === "stage") expect(value).toMatchObject({ opId: first });
     }
