@@ -58,7 +58,7 @@ const LIFECYCLES: Check = {
  */
 export async function diagnose(target: Target, local: boolean, credentials?: Credentials): Promise<Diagnosis> {
   const isOpen = target.auth === "open";
-  const space: Check = { name: "space", run: (at) => check(at, credentials ?? operatorCredentials(at)) };
+  const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
   const signIn: Check = { name: "sign-in", run: (at) => checkSignIn(at, credentials) };
   const checks = [
     ...(local ? [BINARY, PROCESSES] : []),
@@ -195,7 +195,9 @@ async function checkOperatorCredential({ state, space: name }: Target): Promise<
 /** Tests sign-in at the exchange, which gives a reason for a rejection where the broker does not. */
 async function checkSignIn(target: Target, credentials?: Credentials): Promise<readonly Finding[]> {
   if (credentials?.kind === "user") await exchangeOnce(target, credentials.actor);
+  // `out` means that the user has signed out, so there is no sign-in to test.
   else if (readLogin(target)?.kind !== "out") await checkLocalExchange(target);
+  // The sign-in policy can be checked only if the loopback exchange has written its address on this machine.
   if (!existsSync(planePaths(target.state).face(target.space))) return [];
   const { issuer, unrestricted } = await fetchSignInSettings(exchangeAt(target, undefined));
   if (unrestricted !== true) return [];
@@ -207,9 +209,9 @@ async function checkSignIn(target: Target, credentials?: Credentials): Promise<r
 const CHECK_MS = 8000;
 
 /** Runs the provisioner's checks: stream configuration, consumers, protocol versions and clock skew. */
-async function check(target: Target, credentials: Credentials): Promise<readonly Finding[]> {
+async function checkSpace(target: Target, credentials: Credentials): Promise<readonly Finding[]> {
   if (credentials.kind === "user") {
-    // A signed-in user cannot run those checks, so test only the connection and the protocol versions.
+    // A signed-in user cannot run the provisioner's checks, so test only the connection and the protocol versions.
     return withRail(target, credentials, async ({ reads, endpoints }) => {
       await reads.space();
       return protocolFindings(await endpoints.endpoints());

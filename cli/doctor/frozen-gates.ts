@@ -15,18 +15,18 @@ import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import type { Rail } from "../connection/operator.ts";
 
 type Operation = z.infer<typeof OperationListAnswer>["operations"][number];
-type ScanResult = { readonly held: readonly Operation[]; readonly unreadable: readonly string[] };
+type ScanResult = { readonly unfinished: readonly Operation[]; readonly unreadable: readonly string[] };
 
 const RESCAN_DELAY_MS = TIMINGS.settleMs + 1500;
 const CHECK = "lifecycles";
 
 export async function frozenGateFindings(rail: Pick<Rail, "askAuth">): Promise<readonly Finding[]> {
   const first = await scan(rail);
-  if (first.held.length > 0) await sleep(RESCAN_DELAY_MS);
-  const second = first.held.length > 0 ? await scan(rail) : first;
-  const before = new Set(first.held.map(({ opId }) => opId));
+  if (first.unfinished.length > 0) await sleep(RESCAN_DELAY_MS);
+  const second = first.unfinished.length > 0 ? await scan(rail) : first;
+  const firstScanOpIds = new Set(first.unfinished.map(({ opId }) => opId));
   return [
-    ...second.held.filter(({ opId }) => before.has(opId)).map(finding),
+    ...second.unfinished.filter(({ opId }) => firstScanOpIds.has(opId)).map(finding),
     ...second.unreadable.map((key): Finding => ({
       check: CHECK,
       level: "error",
@@ -37,7 +37,7 @@ export async function frozenGateFindings(rail: Pick<Rail, "askAuth">): Promise<r
 }
 
 async function scan(rail: Pick<Rail, "askAuth">): Promise<ScanResult> {
-  const held: Operation[] = [];
+  const unfinished: Operation[] = [];
   const unreadable: string[] = [];
   for (let cursor: number | undefined; ;) {
     const args = cursor === undefined ? {} : { cursor };
@@ -46,9 +46,9 @@ async function scan(rail: Pick<Rail, "askAuth">): Promise<ScanResult> {
       args,
       OperationListAnswer,
     );
-    held.push(...page.operations);
+    unfinished.push(...page.operations);
     unreadable.push(...page.unreadable);
-    if (page.cursor === undefined) return { held, unreadable };
+    if (page.cursor === undefined) return { unfinished, unreadable };
     ({ cursor } = page);
   }
 }

@@ -26,15 +26,15 @@ export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): P
 }
 
 function remoteFindings({ instanceId, name, owner, family, status }: RemoteManager): (Finding | Note)[] {
-  const [check, which] = ["remote managers", `${name} (id ${instanceId}) of ${owner}`];
+  const [check, label] = ["remote managers", `${name} (id ${instanceId}) of ${owner}`];
   if (status?.degraded !== undefined) {
     const next = "ask its owner to read its output; it keeps its agents, and recovers once the cause is fixed";
-    return [{ check, level: "warning", message: `${which} is degraded: ${status.degraded}`, next }];
+    return [{ check, level: "warning", message: `${label} is degraded: ${status.degraded}`, next }];
   }
   if (status !== undefined) return [];
   const next = `if it is gone for good, run cotal manager remove ${instanceId}`;
-  // People switch their machines off, but environments and platform managers should stay up.
-  return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${which} is offline`, next }];
+  // `manager-service` is a manager on a person's own machine, which may be switched off. The others should stay up.
+  return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${label} is offline`, next }];
 }
 
 function fleetFindings({ managers, unreachable }: StatusAnswer): Finding[] {

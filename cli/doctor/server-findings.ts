@@ -74,10 +74,10 @@ const ackFormatFinding = (name: string): Finding => ({
   next: "set feature_flags { js_ack_fc_v2: false } in its configuration and restart it",
 });
 
-const missingServerFinding = (gap: string): Finding => ({
+const missingServerFinding = (reason: string): Finding => ({
   check: "broker servers",
   level: "error",
-  message: `not every server reported its limits: ${gap}`,
+  message: `not every server reported its limits: ${reason}`,
   next: "bring all servers in the cluster back online; a crashed server can count as missing for up to four minutes",
 });
 

@@ -1,4 +1,4 @@
-/** Finds workflow runs that are paused, or that keep meeting a fault. */
+/** Finds workflow runs that are paused, or that are being retried after repeated faults. */
 import { isCode } from "../../shared/broker/errors.ts";
 import { runsOf } from "../../shared/client/runs/runs.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";

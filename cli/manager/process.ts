@@ -1,4 +1,4 @@
-/** Starts a remote manager's process, registers for it, and prints what it reports. */
+/** Runs a remote manager as a child process, sends its registration requests, and prints what it reports. */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { programPath } from "../../launcher/program-path.ts";
@@ -20,7 +20,7 @@ type LogLine = { readonly msg: string; readonly agent?: string; readonly err?: {
 
 export async function runManagerProcess(plan: ManagerPlan, out: Output): Promise<void> {
   const child = fork(programPath("services/manager/remote/main"), [JSON.stringify(plan.settings)], {
-    // Ctrl-C must reach only the command, which then stops the manager.
+    // Ctrl-C must reach only this CLI process, which then stops the manager.
     detached: true,
     execArgv: [],
     stdio: ["ignore", "ignore", "inherit", "ipc"],

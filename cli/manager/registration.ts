@@ -1,4 +1,6 @@
-/** How each family of manager proves itself to the auth service (§13.6). */
+/**
+ * Registers a remote manager with the auth service: as a person's, an environment's or a platform's manager (§13.6).
+ */
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -31,8 +33,8 @@ import type { Target } from "../connection/target.ts";
 
 const HTTP_GONE = 410;
 
-const Guest = BootstrapFile.extend({ secret: z.string() });
-type Guest = z.infer<typeof Guest>;
+const EnvironmentLogin = BootstrapFile.extend({ secret: z.string() });
+type EnvironmentLogin = z.infer<typeof EnvironmentLogin>;
 
 async function send(
   exchange: ExchangeAt,
@@ -73,28 +75,34 @@ export function registerAsPerson(
   };
 }
 
-export function registerAsEnvironment(guest: Guest): Register {
-  const { exchange: url, plaintext = false, space, owner, environmentId, bootstrapSecret, secret } = guest;
-  const proof = { space, owner, environmentId, bootstrapSecret, secret };
+export function registerAsEnvironment(login: EnvironmentLogin): Register {
+  const { exchange: url, plaintext = false, space, owner, environmentId, bootstrapSecret, secret } = login;
+  const credentials = { space, owner, environmentId, bootstrapSecret, secret };
   return (request) =>
-    send({ url, plaintext }, AuthorityPath.Environment, { ...proof, request }, [secret, bootstrapSecret]);
+    send({ url, plaintext }, AuthorityPath.Environment, { ...credentials, request }, [secret, bootstrapSecret]);
 }
 
-/** Moves a bootstrap file's contents into `data`, with a new secret, before anything is sent. A restart finds them there. */
-export function consumeBootstrapFile(file: string, data: string): Guest {
+/**
+ * Stores a bootstrap file's contents and a generated secret in the directory `data`, then deletes the file. Call it
+ * before registering, so that a restarted manager presents the same secret.
+ */
+export function consumeBootstrapFile(file: string, data: string): EnvironmentLogin {
   const stored = join(data, "environment.json");
-  const previous = existsSync(stored) ? Guest.safeParse(parseJson(readTextFile(stored))).data : undefined;
+  const previous = existsSync(stored) ? EnvironmentLogin.safeParse(parseJson(readTextFile(stored))).data : undefined;
   if (previous !== undefined && !existsSync(file)) return previous;
   const bootstrap = BootstrapFile.safeParse(parseJson(readTextFile(file))).data;
   if (bootstrap === undefined)
     throw badRequest(`${file} is not a bootstrap file of version 1`, "use the same version of Cotal as the space");
-  const guest = { ...bootstrap, secret: previous?.secret ?? randomBytes(32).toString("base64url") };
-  writePrivateInSharedFolder(stored, JSON.stringify(guest));
+  const login = { ...bootstrap, secret: previous?.secret ?? randomBytes(32).toString("base64url") };
+  writePrivateInSharedFolder(stored, JSON.stringify(login));
   rmSync(file);
-  return guest;
+  return login;
 }
 
-/** Creates the platform's assignment if there is none. No listener serves these requests, so the operator sends them. */
+/**
+ * Assigns the platform a manager instance if it has none. The token exchange has no route for these requests, so they
+ * are sent over NATS with the operator's credential.
+ */
 export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
   const ask = (command: string, args: object): Promise<unknown> =>
