@@ -1,3 +1,4 @@
+/** Reads the headers of a received message without throwing. */
 import type { Msg, MsgHdrs } from "@nats-io/transport-node";
 
 /** nats.js decodes headers lazily and throws on a malformed block, which any publisher can send. */

@@ -61,7 +61,7 @@ export const connzDetailRequest = (
 
 const serverFilter = (server: string) => ({ server_name: server, exact_match: true });
 
-/** The connection's principal. The broker lists the name for callout users and the JWT for all others. */
+/** The connection's principal. CONNZ lists it as the user name after an auth callout, and otherwise only in the JWT. */
 export function nameOf({ authorized_user: user, jwt }: ListedConnection): string | undefined {
   if (jwt === undefined) return user;
   const name = jsonObject(jwt.split(".", 2)[1] ?? "")?.["name"];

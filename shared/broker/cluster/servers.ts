@@ -38,7 +38,7 @@ export async function listBrokerServers(gather: Gather): Promise<Servers> {
   const known = new Map(stats.flatMap((entry) => (entry === undefined ? [] : [[entry.server.id, entry] as const])));
   const servers = [...known.values()].map(({ server: { id, name } }) => ({ id, name }));
   const parseFailure = stats.includes(undefined) ? "a server sent a malformed reply" : undefined;
-  return { servers, gap: parseFailure ?? gapOf([...known.values()]) };
+  return { servers, gap: parseFailure ?? whyIncomplete([...known.values()]) };
 }
 
 const statsOf = (reply: ServerReply): Stats | undefined => tryParseReply(reply, (entry) => Stats.parse(entry.json()));
@@ -93,7 +93,7 @@ const COMPLETENESS_CHECKS: readonly ((stats: readonly Stats[]) => string | undef
   },
 ];
 
-function gapOf(stats: readonly Stats[]): string | undefined {
+function whyIncomplete(stats: readonly Stats[]): string | undefined {
   for (const rule of COMPLETENESS_CHECKS) {
     const gap = rule(stats);
     if (gap !== undefined) return gap;

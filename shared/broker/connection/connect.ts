@@ -89,9 +89,9 @@ async function connectWithRetries(
     const before = auth.count();
     try {
       await credentialProvider?.ready(signal);
-      const pass = limitToOnePass(options, auth, gate);
-      const nc = await connect({ ...natsOptions(options, auth, gate), reconnectDelayHandler: pass.waitMs });
-      pass.end();
+      const firstPass = limitToOnePass(options, auth, gate);
+      const nc = await connect({ ...natsOptions(options, auth, gate), reconnectDelayHandler: firstPass.waitMs });
+      firstPass.end();
       const rejection = validateConnection(nc, options, auth);
       if (rejection === undefined) {
         enableFastRequests(nc);
@@ -181,7 +181,7 @@ function finalCredentialError(
   return isFinal ? error : undefined;
 }
 
-/** The same decision for a connection with a credential provider, which may itself have given up. */
+/** Like `finalCredentialError`, for a connection with a credential provider, which may itself have given up. */
 function finalProviderError(error: CotalError, { reconnect, credentialProvider }: ConnectOptions, denials: number) {
   const ended = credentialProvider?.ended();
   if (ended !== undefined) return ended;

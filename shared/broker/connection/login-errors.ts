@@ -17,7 +17,9 @@ import { assertBrokerVersion } from "./minimum-version.ts";
  * and the client must see the rejection, rather than time out, to fetch a new credential.
  */
 export const DEFAULT_CONNECT_TIMEOUT_MS = 4000;
-/** nats-server 2.15 reports an unanswered auth callout as a rejection. Only this delay tells the two apart. */
+/**
+ * nats-server 2.15 reports an unanswered auth callout as a rejection, so one that takes this long counts as a timeout.
+ */
 const CALLOUT_TIMEOUT_MS = 1950;
 /** No server's line limit is below this, so a shorter CONNECT was dropped for another reason. */
 const SHORTEST_SUSPECT_BYTES = 512;
@@ -51,6 +53,7 @@ export function validateConnection(
   }
 }
 
+/** True for failures that no retry can fix, such as an unsupported broker version or an oversized CONNECT line. */
 export const isTerminal = (error: CotalError): boolean => error.code === ErrorCode.FailedPrecondition;
 
 /** Converts a failed connection attempt to a `CotalError`. `reachedConnect` means that it sent a CONNECT line. */

@@ -1,3 +1,4 @@
+/** Checks and compares nats-server versions. */
 import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
 
 export type Version = readonly [major: number, minor: number];

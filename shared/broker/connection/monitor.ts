@@ -46,8 +46,8 @@ export function monitorConnection(
   let isUp = true;
   let finalError: CotalError | undefined;
   let rejectedLogins = 0;
-  /** The reconnect attempt in progress. `from` counts the logins sent before it; `denied` means it was rejected. */
-  let attempt: { readonly from: number; denied: boolean } | undefined;
+  /** The reconnect attempt in progress. `loginsBefore` counts the logins sent earlier; `denied` means rejected. */
+  let attempt: { readonly loginsBefore: number; denied: boolean } | undefined;
   let diagnosing = false;
   let expired = false;
   // `auth.count()` counts logins sent; this counts those whose result has been handled. `gate` delays the next attempt
@@ -71,7 +71,7 @@ export function monitorConnection(
     const failedAttempt = attempt;
     attempt = undefined;
     // An attempt that sent no CONNECT says nothing about the credential.
-    if (failedAttempt === undefined || auth.count() === failedAttempt.from) {
+    if (failedAttempt === undefined || auth.count() === failedAttempt.loginsBefore) {
       if (failedAttempt !== undefined && retryQuickly) backoff.missedLocally();
       processedLogins = auth.count();
       return;
@@ -116,7 +116,7 @@ export function monitorConnection(
     switch (status.type) {
       case "reconnecting":
         await handleFailedAttempt();
-        attempt = { from: auth.count(), denied: false };
+        attempt = { loginsBefore: auth.count(), denied: false };
         backoff.failed();
         emit({ type: "retrying", failures: backoff.failures(), waitMs: backoff.waitMs() });
         break;

@@ -1,6 +1,6 @@
 /**
- * Makes a nats.js connection take its outgoing bytes from Node's buffer pool. By itself it allocates an `ArrayBuffer`
- * for every protocol line and every flush, and a call writes three lines.
+ * Makes a nats.js connection take its outgoing bytes from Node's buffer pool. Otherwise nats.js allocates an
+ * `ArrayBuffer` for every protocol line and every flush, and a call writes three lines.
  *
  * This replaces two methods that nats.js does not document, on one connection only. If they are missing, the
  * connection is left as it is. `test/broker/facts/pooled-writes.test.ts` fails if an upgrade changes them.

@@ -16,8 +16,8 @@ export function tlsOptions({ servers, tls }: Target): { readonly tls?: TlsOption
 
 /**
  * For a server given by its IP address, nats.js passes Node no host, so Node compares the certificate with "localhost".
- * This compares it with the address, and accepts "localhost" only on the loopback interface. Node passes the options of
- * `tls.connect` as `this`.
+ * This function compares the certificate with the IP address, and accepts "localhost" only on the loopback interface.
+ * Node passes the options of `tls.connect` as `this`.
  */
 export function checkDialedAddress(
   this: { readonly socket?: Pick<Socket, "remoteAddress"> } | undefined,

@@ -57,10 +57,10 @@ const NAK_DELAY_MS = 500;
 
 export function drain(options: DrainOptions): Draining {
   const stopping = new AbortController();
-  const first = ensureDurable(options);
-  const ended = run(options, stopping.signal, first);
+  const firstAttempt = ensureDurable(options);
+  const ended = run(options, stopping.signal, firstAttempt);
   return {
-    begun: first.then(() => undefined),
+    begun: firstAttempt.then(() => undefined),
     stop: async () => {
       stopping.abort();
       await Promise.race([ended, sleep(STOP_MS, undefined, { ref: false })]);
@@ -79,10 +79,10 @@ async function ensureDurable({ nc, spec, onFault }: DrainOptions): Promise<boole
   }
 }
 
-async function run(options: DrainOptions, stopping: AbortSignal, first: Promise<boolean>): Promise<void> {
+async function run(options: DrainOptions, stopping: AbortSignal, firstAttempt: Promise<boolean>): Promise<void> {
   const { nc, onFault } = options;
   const running = new Set<Promise<void>>();
-  let isDurableReady = await first;
+  let isDurableReady = await firstAttempt;
   while (!stopping.aborted && !nc.isClosed()) {
     try {
       isDurableReady = (isDurableReady || (await ensureDurable(options))) && (await pull(options, stopping, running));
@@ -142,8 +142,8 @@ async function handleAndAck(nc: NatsConnection, message: Msg, handle: DrainOptio
   const { subject, data, reply } = message;
   const seq = parseAck(reply)?.streamSequence;
   if (reply === undefined || seq === undefined) return;
-  const handled = await handle({ subject, data, headerNames: headerNamesOf(message), seq, timeMs: ackTimeMs(reply) });
-  nc.publish(shortAckSubject(reply), ACK_BODY[handled]);
+  const verdict = await handle({ subject, data, headerNames: headerNamesOf(message), seq, timeMs: ackTimeMs(reply) });
+  nc.publish(shortAckSubject(reply), ACK_BODY[verdict]);
 }
 
 const ACK_BODY: Readonly<Record<HandlerVerdict, string>> = {

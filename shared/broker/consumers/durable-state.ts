@@ -46,16 +46,16 @@ export async function durableState(
   }
   const [delivered, floor] = [objectIn(info, "delivered"), objectIn(info, "ack_floor")];
   const start = objectIn(info, "config")["opt_start_seq"];
-  const out = numberIn(info, "num_ack_pending");
+  const unacknowledged = numberIn(info, "num_ack_pending");
   return {
     waiting: numberIn(info, "num_pending"),
-    out,
+    out: unacknowledged,
     redelivered: numberIn(info, "num_redelivered"),
     startSeq: typeof start === "number" ? start : 1,
     createdAt: Date.parse(String(info["created"])),
     deliveredSeq: numberIn(delivered, "stream_seq"),
     floorSeq: numberIn(floor, "stream_seq"),
-    isInOrder: numberIn(delivered, "consumer_seq") - numberIn(floor, "consumer_seq") === out,
+    isInOrder: numberIn(delivered, "consumer_seq") - numberIn(floor, "consumer_seq") === unacknowledged,
     ...lastActive("deliveredAt", delivered),
     ...lastActive("settledAt", floor),
   };

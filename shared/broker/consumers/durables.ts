@@ -64,7 +64,10 @@ export function dmConsumer(space: string, p: Principal, uid: string, startSeq: n
   );
 }
 
-/** An actor's stored copies of posts. The subject is unique to the lifecycle, so only a restore needs `startSeq`. */
+/**
+ * An actor's stored copies of posts, in the delivery (`dlv`) stream. The subject is unique to the lifecycle, so only a
+ * restore needs `startSeq`.
+ */
 export function dlvConsumer(space: string, p: Principal, uid: string, startSeq?: number): ConsumerSpec {
   return durable(
     spaceNames(space).dlv,
@@ -80,7 +83,7 @@ export function roleConsumer(space: string, role: string): ConsumerSpec {
   return durable(spaceNames(space).task, roleDurable(role), spaceSubjects(space).svcTo(role), ALL, ROLE_WAITING);
 }
 
-/** Requests to schedule a timer, and fired timers. Their order does not matter. */
+/** Requests to schedule a timer (`eptRequest` stream), and fired timers (`ept` stream). Their order does not matter. */
 export function timerConsumers(space: string): { readonly requests: ConsumerSpec; readonly fires: ConsumerSpec } {
   const { eptRequest, ept } = spaceNames(space);
   const { eptSchedule, eptFire } = spaceSubjects(space);
@@ -97,7 +100,7 @@ const RECORD_WRITER_BATCH = 64;
 /** Short, so that another writer takes over soon after a crash. */
 const RECORD_WRITER_ACK_SECONDS = 5;
 
-/** Status reports of endpoint instances, to be written to the registry. `max_ack_pending` 1 keeps them in order. */
+/** Instances' status reports (`epr` stream), to be written to the registry. `max_ack_pending` 1 keeps them in order. */
 export function recordWriterConsumer(space: string): ConsumerSpec {
   const name = recordWriterDurable(space, "svc");
   const { stream, config } = durable(spaceNames(space).epr, name, statusReportFilter(space), ALL, MEMBER_WAITING);

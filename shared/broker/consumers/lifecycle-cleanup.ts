@@ -1,5 +1,6 @@
 /**
- * Removes a retired lifecycle's direct message and backstop durables, and its read list (§13.1).
+ * Removes a retired lifecycle's durables for direct messages (`dm`) and copies of posts (`dlv`), and its
+ * read list (§13.1).
  *
  * Deletions use the `cleaner` connection, whose credential is limited to this lifecycle. Reads use `store`.
  */

@@ -1,5 +1,5 @@
 /**
- * Creates a lifecycle's durables: direct messages, the backstop and the role queue (§8).
+ * Creates a lifecycle's durables: direct messages (`dm`), copies of posts (`dlv`) and the role queue (§8).
  *
  * Invariants
  * 1. The direct message durable starts after the current end of the stream. A retry keeps the original start.

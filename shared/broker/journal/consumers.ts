@@ -1,4 +1,7 @@
-/** The durable consumers of an endpoint that has journal commands (§13.4). */
+/**
+ * The durable consumers of an endpoint that has journal commands (§13.4). They read three streams: submissions (`epj`),
+ * facts (`epf`) and pool items (`epw`).
+ */
 import { spaceNames } from "../../protocol/base/names.ts";
 import { GOAL_LEASE_MS } from "../../protocol/journal/executor.ts";
 import { canonicalizerDurable, effectsDurable, factFilter, submissionFilter } from "../../protocol/journal/subjects.ts";

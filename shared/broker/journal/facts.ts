@@ -1,4 +1,6 @@
-/** Reads and creates what is stored about submissions. All reads go to the stream leader. */
+/**
+ * Reads and writes submissions' facts (in the `epf` stream) and goals' status rows. All reads go to the stream leader.
+ */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";
 import type { GoalStatus } from "../../protocol/api/goal-shapes.ts";
@@ -53,9 +55,9 @@ export async function createFact<T>(facts: FactWriter, subject: string, schema: 
     await facts.writer.create(spaceNames(facts.space).epf, subject, Buffer.from(JSON.stringify(fact)));
     return fact;
   } catch (error) {
-    const first = isConflict(error) ? await readFact(facts, subject, schema) : undefined;
-    if (first === undefined) throw error;
-    return first;
+    const existing = isConflict(error) ? await readFact(facts, subject, schema) : undefined;
+    if (existing === undefined) throw error;
+    return existing;
   }
 }
 

@@ -50,12 +50,12 @@ export async function takeInstance(
   );
 }
 
-function maintainInstance(id: string, hold: HeldLease): Omit<Instance, "peers"> {
+function maintainInstance(id: string, lease: HeldLease): Omit<Instance, "peers"> {
   const stopping = new AbortController();
   const { promise: lost, resolve: lose } = deferred<CotalError>();
   const renewLoop = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
-      const isHeld = await hold.renew(true).catch(() => hold.isHeld());
+      const isHeld = await lease.renew(true).catch(() => lease.isHeld());
       if (!isHeld) return lose(leaseLostError());
       await pause(LEASE_RENEW_MS, stopping.signal);
     }
@@ -63,7 +63,7 @@ function maintainInstance(id: string, hold: HeldLease): Omit<Instance, "peers"> 
   const running = renewLoop();
   const release = async (): Promise<void> => {
     await running;
-    await hold.release().catch(() => undefined);
+    await lease.release().catch(() => undefined);
   };
   return {
     id,

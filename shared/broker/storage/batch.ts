@@ -63,7 +63,8 @@ export function stageBatch(nc: NatsConnection, stream: string, messages: readonl
       if (last.expectedSeq !== undefined) assertUniqueSubjects([...subjectsWithExpectation, last.subject]);
       const commit = headers();
       for (const [name, value] of fixedHeaders(id, last)) commit.set(name, value);
-      // This covers the whole batch. On every message, it would add cost for readers.
+      // The expected stream is checked for the whole batch, so it is set only here, which keeps the other messages
+      // small.
       commit.set(Header.ExpectedStream, stream);
       commit.set(Header.BatchSequence, String(messages.length + 1));
       commit.set(Header.BatchCommit, "1");

@@ -4,8 +4,8 @@ import { deferred } from "../../async/deferred.ts";
 import { waitAtMost } from "../../async/wait.ts";
 import { type StoredEntry, leaderNext } from "./leader.ts";
 
-/** Clients use a longer deadline than this. */
-const HOLD_MS = 5000;
+/** How long `waitForEntry` waits. Clients use a longer deadline than this. */
+const MAX_WAIT_MS = 5000;
 /** A subscriber can see a message before it is stored, so the read is repeated at growing intervals. */
 const RECHECK = { firstMs: 250, afterPublishMs: 2, factor: 4 } as const;
 
@@ -29,7 +29,7 @@ export async function waitForEntry(
   { stream, filter, after }: StreamPosition,
   signal: AbortSignal,
 ): Promise<void> {
-  const endsAt = performance.now() + HOLD_MS;
+  const endsAt = performance.now() + MAX_WAIT_MS;
   let woken = deferred<true>();
   const wake = (): void => woken.resolve(true);
   const subscription = nc.subscribe(filter, { callback: wake });

@@ -1,6 +1,6 @@
 /**
- * Reads fan-out's progress. A space's members are split into groups, and each group has a marker: a message in the DLV
- * stream that records how far posts have been copied to that group, and how many groups there are.
+ * Reads fan-out's progress. A space's members are split into groups, and each group has a marker: a message in the
+ * delivery (`dlv`) stream that records how far posts have been copied to that group, and how many groups there are.
  *
  * Invariants
  * 1. Group 0's marker gives the number of groups in use. That group always exists, and a change of number rewrites all

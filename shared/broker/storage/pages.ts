@@ -30,7 +30,7 @@ export type PageRequest = {
   readonly batch: number;
   /** The page ends with the message that exceeds this total size. */
   readonly maxBytes?: number;
-  /** Returns `headerText` instead of `headers` where possible, because parsing them is most of a page's cost. */
+  /** Returns `headerText` instead of `headers` where possible, because parsing headers is most of a page's cost. */
   readonly rawHeaders?: boolean;
 };
 
@@ -102,14 +102,14 @@ export async function directCount(
 type Batch = {
   readonly messages: StoredEntry[];
   /** Number of messages remaining after this page. */
-  readonly left: number;
+  readonly remaining: number;
   /** True if nats.js cannot decode the next message's headers. */
   readonly unreadable: boolean;
 };
 
-function pageOf({ messages, left }: Batch): Page {
+function pageOf({ messages, remaining }: Batch): Page {
   const last = messages.at(-1);
-  if (left === 0 || last === undefined) return { messages, done: true };
+  if (remaining === 0 || last === undefined) return { messages, done: true };
   return { messages, done: false, nextSeq: last.seq + 1 };
 }
 
@@ -126,12 +126,12 @@ async function collect(replies: Subscription, action: string, request: PageReque
         continue;
       }
       const headers = headersOf(message);
-      if (headers === "unreadable") return { messages, left: 1, unreadable: true };
+      if (headers === "unreadable") return { messages, remaining: 1, unreadable: true };
       const provenance = provenanceOf(headers);
       if (provenance === undefined || headers === undefined) {
-        return { messages, left: remainingCount(headers, action), unreadable: false };
+        return { messages, remaining: remainingCount(headers, action), unreadable: false };
       }
-      if (provenance.seq > upToSeq) return { messages, left: 0, unreadable: false };
+      if (provenance.seq > upToSeq) return { messages, remaining: 0, unreadable: false };
       const { subject, seq, timeMs } = provenance;
       messages.push({ subject, seq, timeMs, headers: withoutProvenance(headers), data: message.data });
     }
@@ -158,7 +158,7 @@ function timeoutError(action: string): CotalError {
   });
 }
 
-/** Returns the remaining count from an end-of-batch status. Throws for an error status. */
+/** Returns the remaining count from an end-of-batch (204) or no-messages (404) status. Throws for any other. */
 function remainingCount(status: MsgHdrs | undefined, action: string): number {
   const code = status?.code ?? 0;
   if (code === 204) return Number(status?.get(Header.NumPending) ?? 0);

@@ -2,8 +2,8 @@
  * A stream's history limits (§8): maximum age and maximum messages per subject. `null` means unlimited.
  *
  * Invariants
- * 1. The age is in whole seconds, from the stream's duplicate window (2 minutes for chat and DM, 2 hours for DLV) to
- *    3650 days. The count is at least 1.
+ * 1. The age is in whole seconds, from the stream's duplicate window (2 minutes for posts and direct messages,
+ *    2 hours for members' copies) to 3650 days. The count is at least 1.
  * 2. Those ranges are checked only when setting limits, not when reading them.
  * 3. Only these two fields change. A stream update replaces the whole configuration unconditionally, so it is read just
  *    before and verified afterwards. If a concurrent update replaced ours, `conflict` is thrown.

@@ -14,7 +14,7 @@ export async function subjectCounts(nc: NatsConnection, stream: string, filter: 
   const body = { subjects_filter: filter };
   const response = await apiRequest(nc, jsApi.streamInfo(stream), `count messages in ${stream}`, body);
   const { subjects } = objectIn(response, "state");
-  const of = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
-  const total = response["total"] === undefined ? of.length : numberIn(response, "total");
-  return { bySubject: of, isComplete: total <= of.length };
+  const bySubject = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
+  const total = response["total"] === undefined ? bySubject.length : numberIn(response, "total");
+  return { bySubject, isComplete: total <= bySubject.length };
 }

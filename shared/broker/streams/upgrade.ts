@@ -2,8 +2,8 @@
  * Upgrades streams created by an earlier version, in place. `ensure.ts` detects the drift.
  *
  * Invariants
- * 1. Only the flags that `fieldsOf` lists change, from off to on. That touches no messages and cannot be undone. Any other
- *    drift remains.
+ * 1. Only the flags that `upgradeFlagsOf` lists change, from off to on. That touches no messages and cannot be undone.
+ *    Any other drift remains.
  * 2. It is safe to run repeatedly and concurrently, because every run sets the same values.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -23,12 +23,12 @@ const UPGRADE_FLAGS: Partial<Record<BucketKey, readonly (keyof StreamSettings)[]
 /** Whether the drift comes from an earlier version and can be fixed in place. */
 export function isUpgrade(space: string, { stream, field, expected, found }: Drift): boolean {
   const isOff = expected === true && (found === false || found === undefined);
-  return isOff && fieldsOf(space, stream).some((candidate) => candidate === field);
+  return isOff && upgradeFlagsOf(space, stream).some((candidate) => candidate === field);
 }
 
-function fieldsOf(space: string, stream: string): readonly (keyof StreamSettings)[] {
+function upgradeFlagsOf(space: string, stream: string): readonly (keyof StreamSettings)[] {
   const { bucket, dlv } = spaceNames(space);
-  // Members catch up on their copies in pages.
+  // Members read their copies of posts (the `dlv` stream) in pages, which needs direct gets.
   if (stream === dlv) return ["allow_direct"];
   const keys = Object.keys(bucket).filter((key): key is BucketKey => key in bucket);
   const key = keys.find((candidate) => bucketStream(bucket[candidate]) === stream);
