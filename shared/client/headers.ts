@@ -28,8 +28,8 @@ const BLOCK_END_BYTES = 4;
 const CARRIAGE_RETURN = 13;
 
 /**
- * Recognises the usual header block without decoding it, which takes a fifth of the time to receive a post. `_rdata`
- * is where nats.js keeps the headers and payload. Without it, the result is false.
+ * Recognises the usual header block without decoding it, because decoding is a fifth of the cost of receiving a post.
+ * `_rdata` is the private field in which nats.js keeps the headers and payload. If it is missing, the result is false.
  */
 function hasOnlyMessageId({ _rdata: raw, data }: Msg & { readonly _rdata?: Uint8Array }): boolean {
   if (raw === undefined || !ID_BLOCK_START.every((byte, at) => raw[at] === byte)) return false;

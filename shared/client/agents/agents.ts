@@ -28,10 +28,10 @@ export function agentsOf(session: Transport): Agents {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
   const request: Request = async (command, args, answer) =>
     answer.parse((await session.call(EndpointName.Manager, command, args, { deadlineMs: DEADLINE_MS })).data);
-  const about = async (command: string, agent: AgentAddress, args: object = {}): Promise<shape.AgentInfo> =>
+  const callOnAgent = async (command: string, agent: AgentAddress, args: object = {}): Promise<shape.AgentInfo> =>
     request(command, { ...args, agent: refOf(agent) }, shape.AgentInfo);
-  const get: Agents["get"] = (agent) => about("inspect", agent);
-  const perform = async (
+  const get: Agents["get"] = (agent) => callOnAgent("inspect", agent);
+  const runAction = async (
     command: string,
     args: object,
     { goalId, signal }: AgentGoalOptions = {},
@@ -46,24 +46,24 @@ export function agentsOf(session: Transport): Agents {
   };
   return {
     spawn: async (args, options) =>
-      shape.AgentInfo.parse(await perform("spawn", checked(shape.SpawnArgs, args), options)),
+      shape.AgentInfo.parse(await runAction("spawn", checked(shape.SpawnArgs, args), options)),
     turn: async (args, options) =>
-      shape.TurnResult.parse(await perform("turn", checked(shape.TurnArgs, args), options)),
-    ask: async (args, options) => shape.AskResult.parse(await perform("ask", checked(shape.AskArgs, args), options)),
+      shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, args), options)),
+    ask: async (args, options) => shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, args), options)),
     cancel: async (goalId) => {
       await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
     },
     list: (filter = {}) => request("ps", filter, shape.PsAnswer),
     get,
     control: async (agent, action) => {
-      const info = await waitWhile("restarting", await about("control", agent, { action }), get);
+      const info = await waitWhile("restarting", await callOnAgent("control", agent, { action }), get);
       if (info.ended === undefined) return info;
       throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} has ended: ${info.ended.reason}`, {
         next: "spawn it again",
       });
     },
-    membership: (agent, action, channel) => about("membership", agent, { action, channel }),
-    despawn: async (agent, options) => waitWhile("stopping", await about("despawn", agent, options), get),
+    membership: (agent, action, channel) => callOnAgent("membership", agent, { action, channel }),
+    despawn: async (agent, options) => waitWhile("stopping", await callOnAgent("despawn", agent, options), get),
     waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
     logs: (agent, options = {}) => readLog(request, () => get(agent), options),
     personas: async (name) => request("personas", checked(shape.PersonasArgs, { name }), shape.PersonasAnswer),
@@ -140,6 +140,7 @@ async function waitUntilDown(
   while (!signal.aborted) {
     const info = await retryTransient(read, signal);
     if (info === undefined || info.ended !== undefined) return info?.ended;
+    // `info` includes the agent's UID, so a later agent with the same name is not mistaken for this one.
     pinned = info;
     await pause(POLL_MS, signal);
   }

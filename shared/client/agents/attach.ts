@@ -1,4 +1,4 @@
-/** Attaches to an agent. An interrupted session is never resumed: a new one starts with a new copy of the screen. */
+/** Attaches to an agent. An interrupted attach session is not resumed: a new one starts and resends the screen. */
 import { StringDecoder } from "node:string_decoder";
 import { unlessAborted } from "../../async/wait.ts";
 import { openConnection } from "../../broker/connection/connect.ts";
@@ -29,7 +29,7 @@ type State = {
   readonly session: Viewer;
   readonly detach: AbortController;
   current: Opened;
-  lastEntry?: number;
+  lastEntrySeq?: number;
   /** The latest size. It is sent again after an interruption, in case it was lost. */
   resize?: ViewerFrame | undefined;
 };
@@ -115,7 +115,7 @@ async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promis
   return { agent, stream };
 }
 
-/** The broker's own refusal names only a subject. */
+/** Rewords a permission error, because the broker's own names only a subject. */
 function explainDenial(cause: unknown): never {
   if (toCotalError(cause).code !== ErrorCode.PermissionDenied) throw cause;
   throw new CotalError(
@@ -165,10 +165,11 @@ async function* eventsOf(state: State): AsyncGenerator<AttachEvent, void> {
     else if (frame.k === "drop") yield { type: "dropped", count: frame.bytes, unit: "bytes" };
     else if (frame.k === "rejected") yield { type: "rejected", message: frame.message };
     else {
-      const missed = state.lastEntry === undefined ? 0 : frame.entry.seq - state.lastEntry - 1;
+      const missed = state.lastEntrySeq === undefined ? 0 : frame.entry.seq - state.lastEntrySeq - 1;
+      // A new attach session repeats recent entries. Skip those that were already yielded.
       if (missed < 0) continue;
       if (missed > 0) yield { type: "dropped", count: missed, unit: "entries" };
-      state.lastEntry = frame.entry.seq;
+      state.lastEntrySeq = frame.entry.seq;
       yield { type: "entry", entry: frame.entry };
     }
   }

@@ -7,7 +7,10 @@ import type { Agents } from "./types.ts";
 
 export const SLOW_START = { limitMs: 300_000, pollMs: 1000 } as const;
 
-/** Returns the agent once it is ready. An error from `inspect` counts as `starting`, unless there is no such agent. */
+/**
+ * Returns the agent if it is ready, and throws if it has ended. If `inspect` fails, the result is `absent` for
+ * `not-found` and otherwise `starting`.
+ */
 export async function checkStart(inspect: Promise<AgentInfo>): Promise<AgentInfo | "starting" | "absent"> {
   const info = await inspect.catch((thrown: unknown) => toCotalError(thrown));
   if (info instanceof CotalError) return info.code === ErrorCode.NotFound ? "absent" : "starting";

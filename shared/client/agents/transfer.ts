@@ -32,7 +32,7 @@ export type TransferOptions = Pick<SessionOptions, "tls"> & {
   readonly credentials: UserCredentials;
   /** The instance id of the receiving manager. */
   readonly to: string;
-  /** As `agents.logs` yields them. */
+  /** The transcript's entries, as `agents.logs` yields them. */
   readonly entries: readonly LogEntry[];
 };
 
@@ -86,6 +86,7 @@ export async function connectUploader(
   return openConnection({ servers, reconnect, ...identityConnectOptions(identity), ...(tls && { tls }) });
 }
 
+/** Uploads until the manager has the whole transcript (`staged`). `receive` asks the manager how much is stored. */
 export async function completeTransfer(
   writer: Writer,
   upload: Upload,

@@ -144,9 +144,12 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     cancelTimer = undefined;
     const controller = new AbortController();
     activeRequest = controller;
-    const [requestedAt, requestedAtWall, left] = [clock.now(), clock.wall(), remainingLifetimeMs()];
+    const [requestedAt, requestedAtWall, remainingMs] = [clock.now(), clock.wall(), remainingLifetimeMs()];
     // Spend at most a third of the remaining lifetime on one request, to leave time for a retry.
-    const timeoutMs = Math.max(MIN_ATTEMPT_MS, left > 0 ? Math.min(MAX_ATTEMPT_MS, left / 3) : MAX_ATTEMPT_MS);
+    const timeoutMs = Math.max(
+      MIN_ATTEMPT_MS,
+      remainingMs > 0 ? Math.min(MAX_ATTEMPT_MS, remainingMs / 3) : MAX_ATTEMPT_MS,
+    );
     try {
       const token = await withTimeout(fetch(controller.signal), timeoutMs, controller);
       if (finalError === undefined) onFetched(token, requestedAt, requestedAtWall);
@@ -186,8 +189,8 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
   };
 
   const onFailure = (error: CotalError): void => {
-    const left = rejectedByBroker ? 0 : remainingLifetimeMs();
-    if (PERMANENT_ERRORS.has(error.code) && left <= 0) return failPermanently(error);
+    const remainingMs = rejectedByBroker ? 0 : remainingLifetimeMs();
+    if (PERMANENT_ERRORS.has(error.code) && remainingMs <= 0) return failPermanently(error);
     failures += 1;
     const retryAfter = retryAfterMs(error);
     let waitMs = backoff(failures - 1);
@@ -197,10 +200,10 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable) {
       const slowRetries = failures - 1 - LOCAL_RETRIES;
       waitMs = slowRetries < 0 ? backoffDelay(QUICK_BACKOFF, 0, random) : backoff(slowRetries);
-      // An auth service that is down explains the rejection.
+      // The broker rejected the bearer probably because the auth service is down, so reset the count.
       brokerRejections = 0;
-    } else if (left > 0 && failures <= FAST_RETRIES) {
-      waitMs = Math.max(MIN_WAIT_MS, Math.min(waitMs, left / 3));
+    } else if (remainingMs > 0 && failures <= FAST_RETRIES) {
+      waitMs = Math.max(MIN_WAIT_MS, Math.min(waitMs, remainingMs / 3));
     }
     schedule(waitMs);
     wakeWaiters(error);

@@ -19,7 +19,7 @@ export type JoinOptions = {
   /** Whether to replay history. Defaults to the channel's setting (§7). */
   readonly replay?: boolean;
   /**
-   * Replays from this CHAT sequence instead of the configured window. Ignored if it is beyond the end of the stream.
+   * Replays from this sequence of the chat stream instead of the configured window. Ignored if beyond its end.
    */
   readonly fromSeq?: number;
 };
@@ -33,9 +33,9 @@ export type Joined = {
   readonly class: DeliveryClass | "unknown";
   /** Explains why durable delivery is unavailable on a channel that should have it. */
   readonly shortfall?: string;
-  /** The last CHAT sequence at the time of the join. */
+  /** The last chat stream sequence at the time of the join. */
   readonly frontier?: number;
-  /** Every post up to this CHAT sequence has reached the inbox. To resume later, join with `fromSeq: position + 1`. */
+  /** All posts up to this stream sequence have reached the inbox. To resume, join with `fromSeq: position + 1`. */
   readonly position?: number;
   /** Resolves when the first replay attempt ends. Replay pauses while 1,000 of its messages are unread. */
   readonly replayed: Promise<Replayed>;
@@ -56,13 +56,13 @@ export type ChannelState = {
   /** Set when the connection drops while `isMember`. `position` then stops, as missed posts arrive later as copies. */
   isFrozen: boolean;
   frontier: number | undefined;
-  /** The CHAT stream sequence up to which this channel's posts have reached the inbox. */
+  /** The chat stream sequence up to which this channel's posts have reached the inbox. */
   position: number | undefined;
   /** A replay has succeeded, so `position` can be reported. */
   caughtUp: boolean;
   /**
-   * Live posts carry no sequence, so `position` advances by polling the end of the CHAT stream. This is the last
-   * result. It becomes `position` one poll later, by when the posts before it have arrived.
+   * Live posts carry no sequence, so `position` advances by polling the end of the chat stream. This is the last
+   * result (unrelated to workflow checkpoints). It becomes `position` one poll later, when earlier posts have arrived.
    */
   checkpoint: number | undefined;
   /** Live messages received since that poll. */
@@ -72,6 +72,7 @@ export type ChannelState = {
   /** The latest replay. The next one waits for it. */
   lastReplay: Promise<Replayed>;
   readonly retries: Set<NodeJS.Timeout>;
+  /** Set if the broker rejected the subscription. */
   refused: CotalError | undefined;
   isClosed: boolean;
 };

@@ -101,9 +101,11 @@ export function createChannels(options: ChannelsOptions): Channels {
   ): boolean => {
     const key = messageKey(delivery);
     if (delivery.from === options.hidden) {
+      // A member also gets a stored copy of its own post. Mark the post as handled, so that the copy is skipped too.
       if (key !== undefined && state.isMember) inFlight.skip(key);
       return false;
     }
+    // `hold` lets the application acknowledge the post. `track` returns none for a duplicate.
     const hold = key === undefined ? undefined : inFlight.track(key, () => state.isMember);
     if (key !== undefined && hold === undefined) {
       events.count("duplicates");

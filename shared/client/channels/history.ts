@@ -52,6 +52,7 @@ export async function* readHistory(
     if (page.nextSeq === undefined) return;
     if (page.nextSeq <= (fromSeq ?? -1)) throw stuckCursorError(channel);
     fromSeq = page.nextSeq;
+    // Later pages start at a sequence, not a time.
     sinceMs = undefined;
   }
 }

@@ -10,7 +10,7 @@ import { EndpointName } from "../../protocol/endpoint/grammar.ts";
 import type { Call } from "../rpc/caller.ts";
 
 export type Memberships = {
-  /** `cursor` is the CHAT sequence after which posts are stored for the member. */
+  /** `cursor` is the chat stream's sequence after which posts are stored for the member. */
   readonly join: (channel: string, cursor: number) => Promise<Membership>;
   readonly leave: (channel: string) => Promise<DurableLeaveAnswer>;
 };

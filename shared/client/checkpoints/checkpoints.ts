@@ -32,7 +32,9 @@ export type CheckpointRequest = CheckpointTerms & {
 
 /** Creates and awaits an endpoint's checkpoints. */
 export type Checkpoints = {
-  /** Repeating it returns the existing checkpoint, with its first deadline. Other terms are a `conflict`. */
+  /**
+   * A repeated call returns the existing checkpoint, with its first deadline, or throws `conflict` if the terms differ.
+   */
   readonly create: (request: CheckpointRequest) => Promise<Checkpoint>;
   readonly get: (token: string) => Promise<Checkpoint | undefined>;
   /** Resolves once the checkpoint is settled, however long an outage lasts. Aborting leaves the checkpoint waiting. */
@@ -49,7 +51,7 @@ export type Checkpoints = {
   readonly close: () => void;
 };
 
-/** Below the provisioner's limit per caller. */
+/** Maximum concurrent requests. It is below the provisioner's limit per caller. */
 const CONCURRENCY = 16;
 /** How long an idempotent request is retried. */
 const RETRY_MS = 60_000;

@@ -31,7 +31,7 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ResourceExhausted,
 ]);
 
-/** Returns `undefined` after a failure that a later attempt may not have. */
+/** Returns `undefined` instead of throwing if the failure is transient and the connection is still open. */
 export async function unlessTransient<T>(nc: NatsConnection, pending: Promise<T>): Promise<T | undefined> {
   try {
     return await pending;

@@ -2,7 +2,7 @@
  * Appends a submission and waits for its decision (§13.4).
  *
  * Invariants
- * 1. It carries no `Nats-Msg-Id`. A retry is appended again, and the canonicalizer gives all copies one decision.
+ * 1. A submission has no `Nats-Msg-Id`. A retry is appended again, and all copies get one decision.
  * 2. An error after the first append names the goal, so that the caller can look it up instead of repeating the work.
  */
 import { randomUUID } from "node:crypto";
@@ -55,6 +55,7 @@ export function encodeSubmission(
     throw notExecuted(ErrorCode.ClassMismatch, `${label} is not an action`, "call it instead, as with cotal call");
   }
   const { block, body: target } = encodeTarget(command, options.target);
+  // `epj` selects the subjects of the submissions stream.
   const address = {
     plane: "epj",
     endpoint,
@@ -103,17 +104,17 @@ type Decision = Pick<GoalStatus, "state" | "error"> & { readonly fingerprint?: s
 
 async function awaitDecision(deps: GoalDeps, submission: Submission, deadline: number): Promise<Decision> {
   const { endpoint, id } = submission;
-  const left = (maxMs: number): number => Math.max(1, Math.floor(Math.min(maxMs, deadline - performance.now())));
+  const timeoutOf = (maxMs: number): number => Math.max(1, Math.floor(Math.min(maxMs, deadline - performance.now())));
   const watch = deps.watch(endpoint, id);
   let sourceSeq: number | undefined;
   let polls = 0;
   try {
     do {
-      sourceSeq ??= await append(deps, submission, left(ATTEMPT_MS));
-      await watch.changed(left(backoffDelay(POLL, polls++)));
+      sourceSeq ??= await append(deps, submission, timeoutOf(ATTEMPT_MS));
+      await watch.changed(timeoutOf(backoffDelay(POLL, polls++)));
       const notice = watch.latest();
       if (notice !== undefined) return notice;
-      const answer = await unlessTransient(deps.nc, deps.read({ endpoint, id, sourceSeq }, left(ATTEMPT_MS)));
+      const answer = await unlessTransient(deps.nc, deps.read({ endpoint, id, sourceSeq }, timeoutOf(ATTEMPT_MS)));
       if (answer?.quarantined !== undefined) return { state: "rejected", error: answer.quarantined };
       if (answer?.status?.id === id) return answer.status;
     } while (performance.now() < deadline);

@@ -1,8 +1,8 @@
 /**
  * Probes whether a plane (the delivery service or a manager) is responding in a space (§6.1).
  *
- * The reply subject extends the request subject with a fresh nonce. The broker's no-responders reply means `unbound`;
- * any other failure means `unknown`.
+ * The reply subject extends the request subject with a fresh nonce. The broker's no-responders reply means `unbound`
+ * (not running); any other failure means `unknown`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { badRequest } from "../../protocol/base/errors.ts";

@@ -114,9 +114,9 @@ export type RosterWatchOptions = {
 /** A watch with connection hooks for its session. */
 export type OwnedWatch = RosterWatch & { readonly down: () => void; readonly up: () => void };
 
-const SWEEP_MS = 1000;
-/** The view is stale once a ping to the broker has gone unanswered for this many ticks of `SWEEP_MS`. */
-const STALLED_SWEEPS = 3;
+const TICK_MS = 1000;
+/** The view is stale once a ping to the broker has gone unanswered for this many ticks of `TICK_MS`. */
+const STALLED_TICKS = 3;
 /** Peers may have been cut off by the same outage, so they get this long to send a heartbeat after it. */
 const RECOVERY_MS = 2 * HEARTBEAT_MS;
 const RESNAPSHOT_MS = 30_000;
@@ -131,7 +131,7 @@ export function watchRoster(options: RosterWatchOptions): OwnedWatch {
   let reading = false;
   let nextSnapshot = 0;
   let interruptedAt = Number.NEGATIVE_INFINITY;
-  let ping: { sweeps: number } | undefined;
+  let ping: { ticks: number } | undefined;
 
   const applyEntry = (entry: RosterEntry): void => {
     const before = entries.get(entry.id);
@@ -179,6 +179,7 @@ export function watchRoster(options: RosterWatchOptions): OwnedWatch {
     const interruption = interruptedAt;
     try {
       for (const entry of await readRoster(options.reads, events, now)) applyEntry(entry);
+      // The connection dropped or stalled during the read, so this snapshot may have missed updates.
       if (interruptedAt !== interruption) return;
       nextSnapshot = now() + RESNAPSHOT_MS;
       if (!stopped && options.isUp()) setCurrent(true);
@@ -205,7 +206,7 @@ export function watchRoster(options: RosterWatchOptions): OwnedWatch {
   /** Marks silent peers offline. It pings first, so that heartbeats still in transit arrive before it decides. */
   const expireSilentPeers = async (): Promise<void> => {
     const sentAt = now();
-    ping = { sweeps: 0 };
+    ping = { ticks: 0 };
     const isAnswered = await nc.flush().then(
       () => true,
       () => false,
@@ -215,13 +216,13 @@ export function watchRoster(options: RosterWatchOptions): OwnedWatch {
     for (const entry of entries.values()) if (sentAt - entry.ts > LIVENESS_WINDOW_MS) markOffline(entry);
   };
 
-  const sweep = (): void => {
+  const tick = (): void => {
     if (!options.isUp()) return;
     if (ping === undefined) void expireSilentPeers();
-    else if ((ping.sweeps += 1) >= STALLED_SWEEPS) return markStale();
+    else if ((ping.ticks += 1) >= STALLED_TICKS) return markStale();
     if (now() >= nextSnapshot) void snapshot();
   };
-  const timer = setInterval(sweep, SWEEP_MS);
+  const timer = setInterval(tick, TICK_MS);
   void snapshot();
 
   return {

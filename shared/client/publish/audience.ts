@@ -31,7 +31,7 @@ const REFRESH_AHEAD_MS = 1000;
 const WAIT_MS = 250;
 const DEADLINE_MS = 1500;
 const FAILURE_PAUSE_MS = 1000;
-/** The broker logs every denied request, and only a renewed credential changes the result. */
+/** A long pause, because the broker logs every denied request and only a renewed credential changes the result. */
 const DENIED_PAUSE_MS = 600_000;
 const MAX_DESTINATIONS = 1024;
 const MAX_IN_FLIGHT = 8;

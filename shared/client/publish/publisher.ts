@@ -68,7 +68,7 @@ type Pending = {
   readonly reject: (error: CotalError) => void;
 };
 
-const SWEEP_MS = 100;
+const EXPIRY_CHECK_MS = 100;
 /** Header size apart from the id: `NATS/1.0`, the header name and line endings. */
 const HEADER_OVERHEAD = 64;
 
@@ -79,7 +79,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
   const bySubject = new Map<string, { readonly unwatch: () => void; readonly waiting: Set<Pending> }>();
   const idleWaiters = new Set<() => void>();
   let pendingBytes = 0;
-  let sweeper: NodeJS.Timeout | undefined;
+  let expiryTimer: NodeJS.Timeout | undefined;
   let closed = false;
 
   const subscription = nc.subscribe(`${replyPrefix}*`, {
@@ -118,7 +118,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
     if (forget(entry)) entry.resolve(result);
   };
 
-  /** A denial identifies only the subject, but denials arrive in publish order. */
+  /** A denial names only the subject, but denials arrive in publish order, so fail the oldest publish on it. */
   const onDenied = (subject: string): void => {
     const first = bySubject.get(subject)?.waiting.values().next().value;
     if (first !== undefined) fail(first, permissionError(first.publication));
@@ -146,11 +146,11 @@ export function createPublisher(options: PublisherOptions): Publisher {
     }
   };
 
-  /** Stops its own timer when idle, so that a run of sends does not start one each. */
-  const sweep = (): void => {
+  /** Fails overdue publishes. The timer is stopped only here, so that consecutive sends share one. */
+  const expireOverdue = (): void => {
     if (pending.size === 0) {
-      clearInterval(sweeper);
-      sweeper = undefined;
+      clearInterval(expiryTimer);
+      expiryTimer = undefined;
     }
     const time = now();
     // All entries have the same timeout, so the map is in deadline order.
@@ -182,7 +182,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
         pending.set(token, entry);
         pendingBytes += bytes.length;
         watch(entry);
-        sweeper ??= setInterval(sweep, SWEEP_MS);
+        expiryTimer ??= setInterval(expireOverdue, EXPIRY_CHECK_MS);
         if (options.isUp()) transmit(entry);
       });
     },
@@ -193,7 +193,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
     settled: (timeoutMs) => waitUntilIdle(pending, idleWaiters, timeoutMs),
     close: () => {
       closed = true;
-      clearInterval(sweeper);
+      clearInterval(expiryTimer);
       subscription.unsubscribe();
       for (const entry of pending.values()) {
         fail(entry, entry.sent ? ackTimeoutError(options.timeoutMs) : notSentError("the session was closed"));

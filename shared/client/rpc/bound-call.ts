@@ -8,7 +8,10 @@ import { Route } from "../../protocol/endpoint/grammar.ts";
 import type { Rail, RailResponse } from "./rail.ts";
 import type { RailRequest } from "./request.ts";
 
-/** The bound instance counts as gone once another has refused this often. The odds of that being wrong are 2^-24. */
+/**
+ * The bound instance counts as gone once any one other instance has refused this often. If it were running, the chance
+ * of that would be about 2^-24.
+ */
 const MAX_REFUSALS = 24;
 
 export async function askBound(rail: Rail, request: RailRequest, deadlineMs: number): Promise<RailResponse> {

@@ -32,7 +32,10 @@ const cache = new Map<string, Digests>([
   ],
 ]);
 
-/** Makes an optional feature's commands callable. Its SDK does this, so that other programs never load its schemas. */
+/**
+ * Makes an optional feature's commands callable. The feature's client calls this, so that other programs never load its
+ * schemas.
+ */
 export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly ClusterDeclaration[]): void {
   CLUSTERS.set(endpoint, [...new Set([...(CLUSTERS.get(endpoint) ?? []), ...clusters])]);
 }

@@ -27,7 +27,7 @@ export type DescribedEndpoint = { readonly descriptor: Descriptor; readonly by: 
 export type VerifiedCommand = ResolvedCommand & {
   readonly by: Incarnation;
   readonly registrationRevision: number;
-  /** Digests of the schemas that only the endpoint can validate with. */
+  /** Digests of published schemas that may reject valid values, so callers must leave validation to the endpoint. */
   readonly approximateSchemas?: readonly string[] | undefined;
 };
 

@@ -192,9 +192,9 @@ async function changedInstances(
   outstanding: readonly Expected[],
 ): Promise<ReadonlySet<string>> {
   if (outstanding.length === 0) return new Set();
-  const now = await registry().catch(() => undefined);
-  if (now === undefined) return new Set();
-  const entries = new Map(now.map((entry) => [entry.instanceId, entry]));
+  const current = await registry().catch(() => undefined);
+  if (current === undefined) return new Set();
+  const entries = new Map(current.map((entry) => [entry.instanceId, entry]));
   return new Set(
     outstanding
       .filter(({ instanceId, registrationRevision, epoch }) => {

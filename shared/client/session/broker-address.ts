@@ -19,7 +19,9 @@ export function brokerOf({ me }: Pick<Session, "me">): BrokerAddress {
   return address;
 }
 
-/** Logs in with a key for which a session grant or handle was redeemed. */
+/**
+ * Connection options for the key that an attach session or handle was granted to. The auth callout recognises the key.
+ */
 export function delegatedLogin(
   uid: string,
   key: SigningKey,

@@ -7,9 +7,10 @@ import { EndpointName, parseRequestSubject } from "../../protocol/endpoint/gramm
 
 const COMMANDS: readonly string[] = [ReadCommand.Recipients, DeliveryCommand.DurablePage];
 
-/** Such a denial is normal for an older credential, and not worth an event. */
+/** These denials are normal for a credential from an older version, so the session emits no event for them. */
 export function isOptionalDenial({ cause }: CotalError): boolean {
   if (!(cause instanceof PermissionViolationError)) return false;
+  // A handled report, which tells the delivery service which posts were received live.
   if (isHandledSubject(cause.subject)) return true;
   const request = parseRequestSubject(cause.subject);
   return request?.endpoint === EndpointName.Delivery && COMMANDS.includes(request.command);

@@ -116,7 +116,8 @@ function buildSession(deps: SessionDeps): {
     random,
     isUp,
     inboxPrefix: identity.inboxPrefix,
-    // The broker does not enforce the per-agent payload limit on signed-in users, but history could not return more.
+    // The broker does not enforce the per-agent payload limit on signed-in users, so apply it here. History could not
+    // return a larger message.
     maxPayload: () => Math.min(connection.maxPayload, SPACE_LIMITS.agent.payload),
     timeoutMs: limits.publishTimeoutMs,
     maxPending: limits.maxPending,
@@ -137,6 +138,7 @@ function buildSession(deps: SessionDeps): {
   const reads = createReads(call, limits.readTimeoutMs);
   const goals = createSessionGoals({ nc, rail, caller, name: identity.name }, call);
   const compose = createComposer(identity, random, Date.now);
+  // `seen` drops duplicate messages. `handled` reports posts received live, so that their stored copies can be skipped.
   const seen = createSeen();
   const handled = createHandledReporter(nc, spaceSubjects(space).handled(principal, identity.uid), denials);
   const inFlight = createInFlightMessages(seen, handled.add);
@@ -149,6 +151,7 @@ function buildSession(deps: SessionDeps): {
     },
   });
   const readers = createReaders(mailbox, events);
+  // The sender whose posts are left out of the inbox.
   const hidden = options.ownPosts === true ? undefined : identity.id;
   const channels = createChannels({
     nc,
@@ -241,8 +244,8 @@ function buildSession(deps: SessionDeps): {
     ask: async (role, content, messageOptions) => {
       const outgoing = compose.ask(role, content, messageOptions);
       if (identity.mode === "open") return publish(outgoing);
-      const [sent, waits] = await Promise.all([publish(outgoing), isDeliveryDown()]);
-      return waits ? { ...sent, waitsFor: "delivery" } : sent;
+      const [sent, mustWait] = await Promise.all([publish(outgoing), isDeliveryDown()]);
+      return mustWait ? { ...sent, waitsFor: "delivery" } : sent;
     },
     audience: audiences.lookUp,
     asked: createSentRequests(call, identity.mode, limits.readTimeoutMs),

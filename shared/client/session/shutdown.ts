@@ -23,7 +23,7 @@ export type ShutdownDeps = {
 };
 
 const HANDLING_MS = 2800;
-const RECEIPTS_MS = 500;
+const PUB_ACKS_MS = 500;
 const OFFLINE_MS = 500;
 const CONNECTION_MS = 800;
 const POLL_MS = 10;
@@ -39,7 +39,7 @@ export async function shutDown(deps: ShutdownDeps): Promise<void> {
   ]);
   // Release messages that are still unacknowledged, so that the next session receives them.
   for (const durable of durables) durable.nakAll();
-  await publisher.settled(RECEIPTS_MS);
+  await publisher.settled(PUB_ACKS_MS);
   if (connection.isUp()) await presence.offline(OFFLINE_MS);
   deps.stopComponents();
   await connection.drain(CONNECTION_MS);

@@ -45,7 +45,7 @@ export async function connectWithHandle(
   const describe = (endpoint: string) => reads(endpoint, DESCRIBE, undefined).then(({ data, ...by }) => ({ data, by }));
   const endpoints = createEndpointClient({ rail, reads, describe });
   const goals = createSessionGoals({ nc, rail, caller, name }, reads);
-  const pinned = (endpoint: string, command: string): CommandOptions => {
+  const instanceOption = (endpoint: string, command: string): CommandOptions => {
     const instance = grants.find(
       (grant) => grant.endpoint === endpoint && grant.commands.some((each) => each.name === command),
     )?.instanceId;
@@ -53,9 +53,9 @@ export async function connectWithHandle(
   };
   return {
     call: (endpoint, command, args, options) =>
-      endpoints.call(endpoint, command, args, { ...pinned(endpoint, command), ...options }),
+      endpoints.call(endpoint, command, args, { ...instanceOption(endpoint, command), ...options }),
     cast: (endpoint, command, args, options) =>
-      endpoints.cast(endpoint, command, args, { ...pinned(endpoint, command), ...options }),
+      endpoints.cast(endpoint, command, args, { ...instanceOption(endpoint, command), ...options }),
     resolve: endpoints.resolve,
     submit: goals.submit,
     goals,
@@ -64,14 +64,20 @@ export async function connectWithHandle(
   };
 }
 
-/** Drops its reference to a closed connection, since the session may live much longer. */
+/**
+ * Closes the connection when the session closes. The reference is dropped if the connection closes first, because the
+ * session may live much longer.
+ */
 function closeWith(session: Session, connection: Pick<RedeemedHandle, "close" | "closed">): void {
   let close: RedeemedHandle["close"] | undefined = connection.close;
   void connection.closed.then(() => (close = undefined));
   void session.closed.then(() => close?.());
 }
 
-/** An endpoint's own `describe` would omit the lent commands, because the holder has no capability for them. */
+/**
+ * Answers `describe` from the registry. The endpoint itself would omit the lent commands, because the holder has no
+ * capability for them.
+ */
 function describingFromRegistry(call: Call): Call {
   const fetch = createArtifacts({ call, deadlineMs: READ_TIMEOUT_MS });
   return async (endpoint, command, ...rest) => {

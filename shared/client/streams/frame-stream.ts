@@ -93,13 +93,14 @@ export class FrameStream<In, Out extends object> {
       const frame = this.#queue.shift();
       if (frame === undefined) await this.#changed.promise;
       else {
+        // Acknowledge eight times per window, so that the peer can keep sending.
         if (++this.#consumed % Math.ceil(this.#options.window / 8) === 0) this.#acknowledge();
         yield frame;
       }
     }
   }
 
-  /** The first reason counts. */
+  /** Ends the stream and tells the peer why, unless it is disconnected. Later calls do nothing. */
   end(reason: StreamEnd): void {
     if (this.signal.aborted) return;
     if (reason !== "disconnected") this.#publish({ k: "end", reason });
@@ -110,7 +111,9 @@ export class FrameStream<In, Out extends object> {
     this.#options.connection.drain(FLUSH_MS).then(done, done);
   }
 
-  /** Ignores what is not a frame, because any client can aim a broker reply at a subject that it knows. */
+  /**
+   * Ignores anything without a frame kind (`k`), because any client can make the broker send a reply to this subject.
+   */
   #receive(json: unknown): void {
     if (this.signal.aborted || !isObject(json) || !("k" in json)) return;
     const received = this.#consumed + this.#queue.length;

@@ -128,7 +128,10 @@ export function createTaker(options: TakerOptions): Taker {
     return "gone";
   };
 
-  /** `hold` tracks the unacked request: `copy()` is its latest delivery; `isAlive()` is false after its ack wait. */
+  /**
+   * Returns the function that takes one request. `hold` tracks the unacknowledged message. The result tells the mailbox
+   * to deliver it (`show`), discard it (`gone`) or try again (`later`).
+   */
   const claim = (hold: Hold, id: string) => async (): Promise<GateDecision> => {
     for (let tries = 0; tries < MAX_TAKES; tries += 1) {
       if (hold.settled()) return "gone";
@@ -138,7 +141,7 @@ export function createTaker(options: TakerOptions): Taker {
         return "gone";
       }
       const delivery = hold.latestDelivery();
-      const sent = { link: disconnectCount, ...delivery };
+      const sent = { disconnectCount, ...delivery };
       hold.renew();
       const outcome = await rail.ask({ seq: delivery.seq, id, count: delivery.count, epoch: delivery.epoch ?? "" });
       if (hold.settled()) return "gone";
@@ -150,7 +153,8 @@ export function createTaker(options: TakerOptions): Taker {
         markHealthy();
         const { seq, count } = hold.latestDelivery();
         // Take it again if a disconnect, a redelivery or the end of the ack wait came before the reply (invariant 1).
-        if (sent.link !== disconnectCount || seq !== sent.seq || count !== sent.count || !hold.isAlive()) continue;
+        if (sent.disconnectCount !== disconnectCount || seq !== sent.seq || count !== sent.count || !hold.isAlive())
+          continue;
         hold.startRenewing();
         return "show";
       }

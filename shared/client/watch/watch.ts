@@ -41,6 +41,7 @@ export async function* watchRecords(
     for (const change of changes) {
       const { id, record } = change;
       const version = record && `${record.specRevision} ${record.statusRevision}`;
+      // A reread after a failure repeats records. Skip those that have not changed.
       if (version === versions.get(id)) continue;
       if (version === undefined) versions.delete(id);
       else versions.set(id, version);
