@@ -1,6 +1,9 @@
 /**
  * NATS permissions for backup and restore. Each credential is minted for one run and works only in the store account.
  *
+ * The streams hold posts (`chat`), direct messages (`dm`), role requests (`task`), members' copies of posts (`dlv`) and
+ * Serving data (`srv`).
+ *
  * Invariant: the reader cannot write. The restorer works on a space that is not running yet, and `services/trust`
  * revokes its credential before the space starts.
  */
@@ -19,8 +22,9 @@ const { Store: store } = Account;
 const READ_BUCKETS: readonly BucketKey[] = ["channels", "members", "acl", "auth", "records"];
 
 const WRITTEN_BUCKETS: readonly BucketKey[] = ["channels", "members", "acl"];
-/** Key prefixes that a restore writes in the auth bucket and, below, in the records bucket. */
+/** Key prefixes that a restore writes in the auth bucket (see `../protocol/ledger/families.ts`). */
 const LEDGER_FAMILIES = ["gate", "stage", "actor"] as const;
+/** Key prefixes that it writes in the records bucket (see `../protocol/ledger/record-kinds.ts`). */
 const RECORD_FAMILIES = ["uid", "lifecycle", "frontier", "epname", "personas", "authority"] as const;
 
 const inbox = (scope: HolderScope): Row =>

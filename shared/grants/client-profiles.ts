@@ -112,7 +112,7 @@ function readRows(scope: HolderScope, reads: readonly ReadCommand[]): Row[] {
   ];
 }
 
-/** Allows pull and ack on one durable consumer, but never create, info or delete. */
+/** Allows binding to one durable consumer: pull and ack, but never create, info or delete. */
 function bindRows(stream: string, durable: string, why: string): Row[] {
   return [pub(front, jsApi.next(stream, durable), why), pub(front, jsAck.of(stream, durable), why)];
 }

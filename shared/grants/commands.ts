@@ -149,7 +149,7 @@ export const OPERATOR_AUTH_COMMANDS: readonly AuthCommand[] = [
   AuthCommand.OperationList,
 ];
 
-/** Mediated reads available to every member: all except direct message history. */
+/** Mediated reads available to every agent and observer. */
 export const MEMBER_READS: readonly ReadCommand[] = [
   ReadCommand.Channels,
   ReadCommand.Roster,
@@ -164,10 +164,10 @@ export const MEMBER_READS: readonly ReadCommand[] = [
 /** The provisioner command that lists work pools. */
 export const POOLS_COMMAND = "pools";
 
-/** The manager serves `Receive`, and the provisioner `Bucket`. */
+/** For transcript transfers. The manager serves `Receive`, and the provisioner serves `Bucket`. */
 export const TransferCommand = { Receive: "transcript-receive", Bucket: "transfer-bucket" } as const;
 
-/** The operator cannot read message history. */
+/** Mediated reads available to the operator, who cannot read message history. */
 export const OPERATOR_READS: readonly ReadCommand[] = [
   ReadCommand.Channels,
   ReadCommand.Roster,
@@ -239,5 +239,5 @@ export const MANAGER_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map(
 /** Served by the provisioner. Only the operator may change trust anchors. */
 export const AnchorCommand = { List: "anchors", Add: "anchor-add", Revoke: "anchor-revoke" } as const;
 
-/** For user-owned services. Agents call the first on the provisioner, which calls the second on the auth service. */
+/** For user-owned services. Agents call `Service` on the provisioner, which calls `Authority` on the auth service. */
 export const ServiceCommand = { Service: "service", Authority: "service-authority" } as const;

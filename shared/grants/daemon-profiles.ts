@@ -4,6 +4,9 @@
  *
  * A daemon serves commands in the front account and accesses its data in the store account, so each permission names
  * its account. No profile allows a bare `>`.
+ *
+ * Streams: `task` holds role requests, `dlv` members' copies of posts, `epj` submissions, `epf` facts, `epw` pool
+ * items, `epr` instances' status reports and `epc` contracts.
  */
 import { DESCRIBE, EndpointName, Route, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../protocol/endpoint/names.ts";
@@ -323,7 +326,10 @@ export function authLedgerRows(scope: HolderScope): Row[] {
   ];
 }
 
-/** Keep this list short: the broker copies the caller's JWT into every JetStream API request, and parses it again. */
+/**
+ * Grants for reading the rows that decide a login. Keep the list short: the broker copies the caller's JWT into every
+ * JetStream API request and parses it again.
+ */
 export function ledgerReaderRows(scope: HolderScope): Row[] {
   const { auth, records, sessions } = spaceNames(scope.space).bucket;
   const streams = [auth, records, sessions].map(bucketStream);

@@ -50,6 +50,7 @@ export function delegationRecordRows(space: string): Row[] {
   );
 }
 
+/** Allows reading and writing the rows that record attach sessions. */
 export function sessionWriterRows(scope: HolderScope): Row[] {
   const { sessions } = spaceNames(scope.space).bucket;
   return [

@@ -23,17 +23,18 @@ export function storeExports(space: string): StoreExport[] {
   const names = spaceNames(space);
   const storedSubjects: [string, string][] = [
     ["chat", subjects.chatAll],
-    ["inst", subjects.instAll],
-    ["svc", subjects.svcAll],
-    ["epj", subjects.epjAll],
-    ["epe", subjects.epeAll],
-    ["epr", subjects.eprAll],
-    ["ept", subjects.eptSchedule],
+    ["inst", subjects.instAll], // Direct messages.
+    ["svc", subjects.svcAll], // Role requests.
+    ["epj", subjects.epjAll], // Submissions.
+    ["epe", subjects.epeAll], // Endpoints' events.
+    ["epr", subjects.eprAll], // Instances' status reports.
+    ["ept", subjects.eptSchedule], // Requests to set a timer.
     ["presence", kvAll(names.bucket.presence)],
     // Object store uploads. A wildcard cannot match part of a bucket name, so each user's grant limits the bucket (§8).
     ["xfer-chunks", objectChunks("*", "*")],
     ["xfer-meta", objectMeta("*", "*")],
   ];
+  // Direct messages, members' copies of posts, role requests, and facts about submissions.
   const pulledStreams = [names.dm, names.dlv, names.task, names.epf];
   return [
     ...storedSubjects.map(([name, subject]) => ({ name, subject, why: "captured publishes" })),

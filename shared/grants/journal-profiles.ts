@@ -1,4 +1,9 @@
-/** NATS permissions for submitting journal commands, deciding on them and executing them (§13.4, §13.6). */
+/**
+ * NATS permissions for submitting journal commands, deciding on them and executing them (§13.4, §13.6). The streams
+ * hold submissions (`epj`), facts (`epf`) and contracts (`epc`). A fact is a decision (`dec`), a quarantined submission
+ * (`quar`), a `goal` fact, a `receipt`, a pool item's result (`wrk`) or the completion of a command without a goal
+ * (`eff`).
+ */
 import { inboxGrant, jsAck, jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { type Caller, EndpointName, type TargetBlock, endpointSubjects } from "../protocol/endpoint/grammar.ts";
@@ -62,13 +67,13 @@ export function canonicalizerRows(
   const { space, holder, inboxNonce, instanceId, epoch } = scope;
   const { epj, epf, epc, bucket } = spaceNames(space);
   const { all } = journal.executorSubjects(space);
-  const commands = "§13.6 answer cancel and resume for every endpoint";
+  const why = "§13.6 answer cancel and resume for every endpoint";
   return [
     sub(front, all, "§13.6 commit for executors"),
     pub(front, all, "§13.6 commit for executors"),
     pub(front, journal.noticeFilter(space), "§13.4 notify callers"),
-    ...journal.goalCommandFilters(space).map((filter) => queueSub(front, filter, journal.JOURNAL_QUEUE, commands)),
-    ...journal.goalCommandReplies(space, instanceId, epoch).map((subject) => pub(front, subject, commands)),
+    ...journal.goalCommandFilters(space).map((filter) => queueSub(front, filter, journal.JOURNAL_QUEUE, why)),
+    ...journal.goalCommandReplies(space, instanceId, epoch).map((subject) => pub(front, subject, why)),
     ...[front, store].map((account) => sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox")),
     ...[epj, epf].flatMap((stream) => [
       pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "§13.4 durables per endpoint"),

@@ -18,6 +18,10 @@ import { transferManagerRows } from "./transfer-grants.ts";
 
 const { Front: front, Store: store } = Account;
 
+/**
+ * The manager's profile is named `supervisor`. `peer` is the command with which managers forward requests to each
+ * other.
+ */
 export function supervisorRows(scope: ServeScope): Row[] {
   const { space, holder } = scope;
   const [ep, subjects, { bucket, epf }] = [endpointSubjects(space), spaceSubjects(space), spaceNames(space)];
@@ -50,6 +54,7 @@ export function supervisorRows(scope: ServeScope): Row[] {
     pub(store, jsApi.directGet(bucketStream(bucket.records)), "list names and managers"),
     pub(store, jsApi.messageGet(bucketStream(bucket.acl)), "read a caller's capabilities"),
     pub(store, jsApi.messageGet(epf), "see that a spawn has its result"),
+    // `epname` records which agent has a name, and `goaleff` which manager launches the agent for a spawn goal.
     ...(["epname", "goaleff", "personas"] as const).map((kind) =>
       pub(store, kvKey(bucket.records, recordFilter(kind)), "write names, launches and personas"),
     ),

@@ -17,7 +17,7 @@ export const workerRows = ({ space, holder }: HolderScope, capabilities: readonl
     ),
   );
 
-/** For the provisioner's journal connections. */
+/** Lets the provisioner run the pools: their items (`epw` stream), leases and results (`wrk` facts). */
 export function poolOwnerRows(space: string): Row[] {
   const { epw, bucket } = spaceNames(space);
   const queues = [

@@ -1,7 +1,8 @@
 /**
  * NATS permissions of managers that run outside the space's deployment, and for administering them (§13.1).
  *
- * Invariant: such a manager receives `peer` only on its own instance's subject, and may never send it.
+ * Invariant: such a manager receives `peer`, the command with which managers forward requests, only on its own
+ * instance's subject, and may never send it.
  */
 import { inboxGrant, kvKey } from "../protocol/base/broker-subjects.ts";
 import { spaceNames } from "../protocol/base/names.ts";
@@ -22,6 +23,7 @@ export const REMOTE_COMMANDS: readonly string[] = ["relay", "remote-list", "remo
 const callRows = ({ space, holder }: HolderScope, endpoint: string, commands: readonly string[], why: string): Row[] =>
   commands.map((command) => pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), why));
 
+/** For a platform's manager, which runs no agents and only answers the space's own managers. */
 export function controlManagerRows({ space, holder, inboxNonce, instanceId, epoch }: RemoteManagerScope): Row[] {
   const ep = endpointSubjects(space);
   return [

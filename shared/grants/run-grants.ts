@@ -2,7 +2,9 @@
 import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { Account, type HolderScope, type Row, pub } from "./row.ts";
 
-/** The operator manages every owner's runs, but cannot read their programs, steps or results. */
+/**
+ * For both members and the operator, who manages every owner's runs but cannot read their programs, steps or results.
+ */
 const SHARED_COMMANDS = ["run-list", "run-cancel", "run-resume", "schedule-list"];
 const OPERATOR_COMMANDS = ["run-prune"];
 const MEMBER_COMMANDS = [

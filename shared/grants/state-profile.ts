@@ -1,4 +1,7 @@
-/** NATS permissions for approving and watching, and for writing checkpoints, timers and endpoints' own records. */
+/**
+ * NATS permissions for approving and watching, and for writing checkpoints, timers and endpoints' own records. The
+ * streams hold events (`epe`), facts (`epf`), timers (`ept`) and requests to set a timer (`eptRequest`).
+ */
 import { inboxGrant, jsAck, jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../protocol/base/names.ts";
 import { spaceSubjects } from "../protocol/base/subjects.ts";
@@ -32,6 +35,7 @@ export function watchRows(space: string): Row[] {
 
 /** Allows writing checkpoints, anchors, traits, services and endpoints' own records. A restore also needs this. */
 export function stateRecordRows(space: string): Row[] {
+  // These records have two keys each. `cp` is a checkpoint, and `signer` a trust anchor.
   const halves = (["spec", "status"] as const).flatMap((half) => [
     recordFilter("cp", half),
     recordFilter("signer", half),

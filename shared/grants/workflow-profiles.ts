@@ -36,6 +36,7 @@ export function workflowRows(scope: ServeScope): Row[] {
   ];
 }
 
+/** `wfj` is the stream of run journals, and `epf` that of facts about submissions, such as goals' results. */
 function storeRows(scope: HolderScope): Row[] {
   const { space } = scope;
   const { bucket, wfj, chat, epf } = spaceNames(space);

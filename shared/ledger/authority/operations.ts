@@ -1,6 +1,7 @@
 /**
- * Stages, activates, renews and revokes the instance of an authority, for every family (§13.1, §13.6). The caller
- * authenticates the request, and runs one operation per instance at a time.
+ * The ledger operations on an instance that runs under an instance authority of any kind ("family"), such as a remote
+ * manager (§13.1, §13.6). A process registers in three steps: stage, activate, then renew to get each credential.
+ * The caller authenticates the request, and runs one operation per instance at a time.
  *
  * Invariants
  * 1. Every operation but revocation first checks the authority's family, owner and state.
@@ -34,7 +35,10 @@ import { type AuthorityRef, readAuthority, requireAuthority } from "./records.ts
 type Deps = ServingLedgerDeps;
 type Process = { readonly userKey: string };
 
-/** `host` is required exactly if the family is hosted. `expires` can only shorten the profile's lifetime. */
+/**
+ * `host` is the actor whose process runs the instance. It is required if the family has `isHosted`, and otherwise
+ * ignored. `expires` can only shorten the profile's lifetime.
+ */
 export type RenewRequest = Pick<InstanceLogin, "userKey" | "epoch" | "inboxNonce" | "commands"> &
   Partial<Pick<InstanceLogin, "host" | "expires">>;
 
@@ -55,7 +59,8 @@ export async function stageInstance(deps: Deps, ref: AuthorityRef, { userKey }: 
   }
   const request = { family, endpoint, owner, userKey };
   const pending = await retryOnConflict(MAX_ATTEMPTS, () => takeOver(calloutOnly(deps), request, instanceId));
-  // The epoch makes this row specific to one pass of the barrier.
+  // Record that the previous process is shut out. The key includes the epoch, so the row is valid for this takeover
+  // only.
   if (pending.epoch > 1) await recordStage(deps, authority, `${pending.opId}-${pending.epoch}`);
   return pending;
 }
@@ -90,7 +95,8 @@ export async function activateInstance(
   const { endpoint, instanceId } = authority;
   await assertPredecessorStopped(deps, authority);
   const opId = (epoch === 1 ? instanceActivationId : instanceTakeoverId)(userKey);
-  // Staging can fail after it has frozen the gate, while the previous process is still connected.
+  // A frozen gate is not enough: staging can fail after freezing it, while the previous process is still connected. So
+  // require the row that `stageInstance` writes for this epoch.
   const staged = await readRow(
     deps.ledger,
     "auth",
@@ -159,6 +165,7 @@ async function retireGate(deps: Deps, authority: AuthorityRow): Promise<void> {
   };
   const { value: before } = gate;
   if (before.state === "retired") return;
+  // Only the operation that froze a gate may open it, so end an unfinished takeover under its own id before retiring.
   if (before.state === "frozen" && before.op.kind === "takeover") {
     await step({ ...before, to: "open", opId: before.op.opId, processEpoch: before.processEpoch + 1 });
   }
@@ -168,7 +175,10 @@ async function retireGate(deps: Deps, authority: AuthorityRow): Promise<void> {
   await step({ to: "retired", op });
 }
 
-/** These credentials always pass through the auth callout, so the barrier need not wait for them to expire. */
+/**
+ * Returns `deps` with a barrier that only disconnects. An instance's credentials always pass through the auth callout,
+ * which rejects revoked ones, so the barrier need not wait for them to expire.
+ */
 function calloutOnly(deps: Deps): Deps {
   return { ...deps, barrier: async (holder, revoked) => (revoked.length === 0 ? undefined : deps.barrier(holder, [])) };
 }
@@ -187,7 +197,7 @@ function createGate({ ledger }: Deps, authority: AuthorityRow, opId: string): Pr
   });
 }
 
-/** Only reads the predecessor's rows. Its own owner must stop it. */
+/** Throws if the instance that this authority replaces is still registered. Only that instance's owner may stop it. */
 async function assertPredecessorStopped(deps: Deps, { endpoint, predecessor }: AuthorityRow): Promise<void> {
   if (predecessor === undefined) return;
   const gate = await readGate(deps, endpoint, predecessor);

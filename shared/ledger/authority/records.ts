@@ -52,7 +52,9 @@ export async function requireAuthority({ ledger, now }: Deps, ref: AuthorityRef)
   });
 }
 
-/** Idempotent, but other terms for the same id are a `conflict`. Run one call per owner at a time. */
+/**
+ * Creates an authority. Idempotent, but other terms for the same id are a `conflict`. Run one call per owner at a time.
+ */
 export async function bindAuthority(deps: Deps, terms: AuthorityTerms): Promise<Row<AuthorityRow>> {
   const { ledger } = deps;
   if ((await readAuthority(ledger, terms.instanceId)) === undefined) {
@@ -84,6 +86,7 @@ async function reserveInstance({ ledger, now }: Deps, { owner, instanceId }: Aut
   if (row.opId !== opId || row.owner !== owner) throw notExecuted(ErrorCode.AlreadyExists, "the instance id is taken");
 }
 
+/** Throws if the owner is at the family's limit. Otherwise adds the instance to the owner's index of authorities. */
 async function countAgainstOwner({ ledger, now }: Deps, { family, owner, instanceId }: AuthorityRef): Promise<void> {
   const { maxPerOwner } = AUTHORITIES[family];
   if (maxPerOwner === undefined) return;
