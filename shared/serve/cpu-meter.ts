@@ -1,6 +1,6 @@
 /** Estimates the CPU time of requests, by dividing the process's time equally among those that are running. */
 
-/** Starts measuring a request. The result ends that and returns its share in microseconds. */
+/** Starts measuring a request. The returned function stops measuring and returns its CPU time in microseconds. */
 export type CpuMeter = () => () => number;
 
 function processMicroseconds(): number {
@@ -11,7 +11,7 @@ function processMicroseconds(): number {
 export function createCpuMeter(read: () => number = processMicroseconds): CpuMeter {
   let running = 0;
   let lastReading = 0;
-  /** The share of a request that had always been running. */
+  /** The CPU time that one request would have been charged if it had run since the meter was created. */
   let share = 0;
   const update = (change: 1 | -1): number => {
     const reading = read();

@@ -1,4 +1,4 @@
-/** Reads the two keys of an endpoint's record as one value (§13.4). */
+/** Reads an endpoint's record, which is stored under two keys or "halves": `spec` and `status` (§13.4). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";
 import { isKvTombstone, leaderNext } from "../broker/storage/reads.ts";
@@ -38,6 +38,7 @@ export async function readHalves<Spec, Status>(
 export function mergeHalves(id: string, { spec, status }: CustomHalves): EndpointRecord | undefined {
   if (spec === undefined) return undefined;
   const record = { id, spec: spec.value.value, specRevision: spec.revision, statusRevision: 0 };
+  // A status with another `uid` belongs to a deleted record with the same id.
   if (status?.value.uid !== spec.value.uid) return record;
   const { value, observedSpecRevision } = status.value;
   return { ...record, status: value, statusRevision: status.revision, observedSpecRevision };
@@ -57,7 +58,7 @@ export async function readRecord(store: Store, ref: RecordRef): Promise<Endpoint
   };
 }
 
-/** Uses the first registration, since all have the same owner. */
+/** Returns the owner from the endpoint's first registration (`svc` record), since all have the same owner. */
 export async function endpointOwner({ store, names }: Store, endpoint: string): Promise<string | undefined> {
   const { records } = names.bucket;
   const filter = kvKey(records, `svc.${endpointToken(endpoint)}.*.spec`);

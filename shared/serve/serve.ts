@@ -178,7 +178,8 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     });
   };
   const { connectionFor = () => nc } = options;
-  // Journal commands arrive through `actions/executor.ts`. A user's endpoint still listens, to answer `class-mismatch`.
+  // Journal commands arrive through `actions/executor.ts`. A user-defined endpoint subscribes to them anyway, so that a
+  // direct call gets the error `class-mismatch`.
   const called = [...commands].filter(
     ([, { contract }]) => contract.class === "ephemeral" || !isCoreEndpoint(endpoint),
   );

@@ -58,7 +58,7 @@ export function serveBuiltin(
   });
 }
 
-/** Only the daemons that write the ledger may ask the delivery service to close connections. */
+/** Disconnects callers through the delivery service. Only the daemons that write the ledger may request that. */
 function viaDelivery({ daemon, space }: SpaceScope, { front, me }: ServiceInstance): Disconnect | undefined {
   if (daemon !== "auth" && daemon !== "provisioner") return undefined;
   let call: Call | undefined;

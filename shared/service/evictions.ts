@@ -29,7 +29,9 @@ export function disconnectViaDelivery(getCall: () => Call | undefined): (princip
   };
 }
 
-/** Checks that the copies which this revision of a read list forbids are deleted. An error or timeout counts as no. */
+/**
+ * Checks that the stored copies forbidden by this revision of a read list are gone. An error or timeout gives false.
+ */
 export function checkSweptViaDelivery(
   getCall: () => Call | undefined,
 ): (principal: Principal, uid: string, revision: number) => Promise<boolean> {

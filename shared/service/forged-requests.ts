@@ -1,6 +1,6 @@
 /**
  * Detects forged requests (§5). A client can ask the broker for a stored message and name a request subject as the
- * reply subject. The broker adds provenance headers to such a message, which give it away.
+ * reply subject. The broker adds provenance headers to such a message, which is how it is recognised.
  */
 import type { Msg } from "@nats-io/transport-node";
 import { hasProvenance } from "../protocol/base/headers.ts";

@@ -2,7 +2,7 @@
  * Issues credentials to a daemon that has no signing keys. It runs in the daemon that writes the ledger.
  *
  * Invariants
- * 1. The holder is the caller, as the broker identified it. The table of daemons decides which profiles it may have.
+ * 1. The holder is the caller, as the broker identified it. `DAEMONS` lists which profiles it may have.
  * 2. A JWT is returned only after its ledger row is written (§13.1).
  */
 import { UNLIMITED } from "../broker/connection/self-minted-credential.ts";

@@ -50,7 +50,7 @@ type JoinOptions = {
   readonly onFrontStatus?: ConnectOptions["onStatus"];
 };
 
-/** Like `joinSpace`, for a daemon whose row in the table of daemons has `issuedProfiles`. */
+/** Like `joinSpace`, for a daemon without signing keys, which requests its credentials from the ledger's writer. */
 export async function joinWithoutKeys(scope: SpaceScope, profile: InstanceProfile, options: JoinOptions = {}) {
   const { instanceId, onFrontStatus } = options;
   const { me, mode, credential } = createRequester(scope);

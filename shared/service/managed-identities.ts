@@ -37,14 +37,14 @@ function client<Args, Answer>(call: Call, command: AuthCommand, answer: z.ZodTyp
     );
 }
 
-/** Store the secret before enrolling, so that a retry after a crash finds the same lifecycle. */
+/** Generates an agent secret. Store it before enrolling, so that a retry after a crash finds the same lifecycle. */
 export function newAgentSecret(): { readonly secret: string; readonly secretDigest: string } {
   const secret = randomBytes(32).toString("base64url");
   return { secret, secretDigest: createHash("sha256").update(secret).digest("hex") };
 }
 
 export type AgentIdentities = {
-  /** Throws `conflict` if the name is in use, and `permission-denied` if the agent would exceed its spawner. */
+  /** Throws `conflict` if the name is in use, and `permission-denied` if its grant would exceed its spawner's. */
   readonly enrol: (args: shape.AgentEnrolArgs) => Promise<shape.EnrolledAgent>;
   /** Returns the agent's current lifecycle, which is a new one after a restore. Throws `not-found` if it is revoked. */
   readonly resume: (agent: shape.AgentRef) => Promise<shape.EnrolledAgent>;

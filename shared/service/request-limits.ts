@@ -20,10 +20,11 @@ const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   "session-close",
 ]);
 
-/** The size above which a request is rejected unparsed. `own` is the limit that the service sets for the command. */
-export function maxRequestBytes(endpoint: string, command: string, own = Infinity): number {
+/** The size above which a request is rejected unparsed. `serviceLimit` is the service's own, if it sets one. */
+export function maxRequestBytes(endpoint: string, command: string, serviceLimit = Infinity): number {
   if (SMALL_COMMANDS.has(command)) return 16 * KIB;
-  if (own < Infinity || (endpoint !== EndpointName.Auth && endpoint !== EndpointName.Provisioner)) return own;
+  if (serviceLimit < Infinity || (endpoint !== EndpointName.Auth && endpoint !== EndpointName.Provisioner))
+    return serviceLimit;
   // A registration carries the endpoint's schemas.
   return command === ProvisionerCommand.Register ? 1024 * KIB : 256 * KIB;
 }
@@ -36,16 +37,19 @@ const DELIVERY_KINDS = new Map<string, RequestKind>([
 
 /** The budget shared by all messages whose sender is unknown. */
 const UNKNOWN_SENDER = "";
+/** The first bytes of a request that starts with its version field. */
 const VERSION_FIRST = [...Buffer.from('{"v"')];
 /** Matches the start of a JSON object, except those that the broker generates. */
 const CLIENT_JSON = /^\s*\{(?!"(?:stream|error|server|type)")/;
 
 /**
+ * Returns whose budget a message counts against: the caller in its subject, or `UNKNOWN_SENDER`.
+ *
  * Any client can name another's request subject as its reply subject, and the broker then publishes an acknowledgement,
  * status or trace there. A message that could be one of those must not count against the caller in its subject.
  */
 export function provenSender(caller: Principal, payload: Uint8Array): string {
-  // Nearly every request starts with its version, and this runs for each message of a flood.
+  // A fast path, because this runs for each message of a flood. Nearly every request starts with its version.
   if (VERSION_FIRST.every((byte, at) => payload[at] === byte)) return dotForm(caller);
   return CLIENT_JSON.test(String.fromCharCode(...payload.subarray(0, 12))) ? dotForm(caller) : UNKNOWN_SENDER;
 }

@@ -4,7 +4,7 @@
  * Invariants
  * 1. The delivery is acknowledged only after the provisioner reports a stored result.
  * 2. An attempt that was released or replaced commits nothing.
- * 3. Checks run one at a time and report the latest state, so an older report never overwrites a newer one.
+ * 3. Calls of `check` run one at a time and send the latest state, so an old report never overwrites a newer one.
  */
 import { timerDelay } from "../../async/wait.ts";
 import { AckBody, nakBody } from "../../protocol/base/broker-subjects.ts";
@@ -192,6 +192,7 @@ export class Attempt {
         "send less data",
       );
     }
+    // `epe` selects the subjects of the events stream.
     const subject = planeSubject(space, { plane: "epe", endpoint, instanceId, epoch, topic });
     const stored = link.append(subject, bytes).finally(() => this.#events.delete(stored));
     this.#events.add(stored);
@@ -210,7 +211,7 @@ export class Attempt {
     await Promise.allSettled([promise]);
     this.#waits.delete(wait);
     await report();
-    // Much may have changed during a long wait, such as the caller's permissions.
+    // The report above may have ended the goal, for example if the caller lost its permission during the wait.
     if (this.#phase === "ended") this.#abort.signal.throwIfAborted();
     return promise;
   }

@@ -1,4 +1,4 @@
-/** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the same checkpoint, and any answer, by name. */
+/** Pauses an action at a durable checkpoint (§13.6). A later attempt finds the checkpoint and any answer by name. */
 import { pause } from "../../async/wait.ts";
 import { isCode } from "../../broker/errors.ts";
 import { type Checkpoint, type CheckpointTerms, MAX_PROMPT_LENGTH } from "../../protocol/api/checkpoint-shapes.ts";

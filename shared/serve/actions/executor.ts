@@ -1,8 +1,9 @@
 /**
  * Runs an endpoint's journal commands on one instance (§13.4).
  *
- * All instances share a consumer of the endpoint's decisions. An instance keeps each acceptance unacknowledged, with
- * heartbeats, until the work has a result. If the instance dies, the broker delivers the acceptance to another.
+ * All instances share a consumer of the endpoint's decisions, in the facts stream (`epf`). An instance keeps each
+ * acceptance unacknowledged, with heartbeats, until the work has a result. If the instance dies, the broker delivers
+ * the acceptance to another.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { mapConcurrent } from "../../async/map-concurrent.ts";
@@ -38,7 +39,7 @@ const CHECK_CONCURRENCY = 16;
 /** At shutdown, handlers get this long to finish, and as long again to react to their signal. */
 const GRACE_MS = 1000;
 /** How long work that needs a newer instance waits before it is offered again. */
-const PASS_ON_MS = 1000;
+const REOFFER_DELAY_MS = 1000;
 
 /** Returns `undefined` if the contract has no journal commands. */
 export function createExecutor(options: ExecutorOptions): GoalExecutor | undefined {
@@ -135,13 +136,15 @@ export class GoalExecutor {
     const deliveryCount = parseAck(ackSubject)?.deliveryCount;
     if (ref?.endpoint !== endpoint || deliveryCount === undefined) return;
     const fact = DecisionFact.safeParse(parseJson(data)).data;
-    if (fact === undefined) return link.ack(ackSubject, nakBody(PASS_ON_MS));
+    // A newer version may have written the fact, so leave it for another instance.
+    if (fact === undefined) return link.ack(ackSubject, nakBody(REOFFER_DELAY_MS));
+    // Nothing to run here: the submission was rejected, or was routed to a work pool.
     if (fact.decision === "rejected" || fact.route !== EFFECTS_ROUTE) return link.ack(ackSubject, AckBody.Ack);
     const work = { owner: ref.owner, actor: ref.actor, uid: ref.uid, id: ref.id, sourceSeq: fact.sourceSeq };
     if (this.#attempts.has(workKey(work))) return;
     if (this.#stopping !== undefined || this.#active.size >= this.#maxGoals) return link.ack(ackSubject, nakBody(0));
     const command = this.#commands.get(fact.request.op.command);
-    if (command === undefined || !canRun(command, fact)) return link.ack(ackSubject, nakBody(PASS_ON_MS));
+    if (command === undefined || !canRun(command, fact)) return link.ack(ackSubject, nakBody(REOFFER_DELAY_MS));
     const attempt = new Attempt(this.#deps, { work, fact, command, ackSubject, deliveryCount });
     this.#attempts.set(workKey(work), attempt);
     this.#active.add(attempt);

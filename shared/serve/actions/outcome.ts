@@ -14,7 +14,9 @@ export const ENVELOPE_DEPTH = 8;
 
 export const succeeded = (data: unknown): GoalOutcome => storable({ state: "succeeded", data });
 
-/** Any error after a cancellation counts as stopping for it, because libraries report an abort in many ways. */
+/**
+ * Once `signal` has aborted, any error but `UncertainOutcome` means `cancelled`: libraries report aborts in many ways.
+ */
 export function failed(thrown: unknown, signal: AbortSignal): GoalOutcome {
   const isAbortError = signal.aborted && thrown instanceof Error && thrown.name === "AbortError";
   const error = goalErrorOf(toCotalError(isAbortError ? signal.reason : thrown));

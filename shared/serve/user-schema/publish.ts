@@ -21,16 +21,16 @@ type JsonSchema = z.core.JSONSchema.BaseSchema;
 
 export const standardSchema = (schema: z.ZodType): Json => convert(schema, false);
 
-/** A missing value is validated as `null`. */
+/** A missing value is validated as `null`, so an optional schema is published as nullable. */
 export const permissiveSchema = (schema: z.ZodType): Json =>
   convert(mayBeAbsent(schema) ? z.nullable(schema) : schema, true);
 
 function convert(root: z.ZodType, isPermissive: boolean): Json {
   // JSON Schema patterns have no flags, and dropping a flag would change the meaning.
-  const flagged = new Set<string>();
+  const patternsWithFlags = new Set<string>();
   const override = ({ zodSchema, jsonSchema }: { zodSchema: Schema; jsonSchema: JsonSchema }): void => {
     for (const { pattern } of formatsOf(zodSchema)) {
-      if (pattern !== undefined && /[^uv]/.test(pattern.flags)) flagged.add(pattern.source);
+      if (pattern !== undefined && /[^uv]/.test(pattern.flags)) patternsWithFlags.add(pattern.source);
     }
     if ("default" in jsonSchema && hasVaryingDefault(zodSchema)) delete jsonSchema.default;
     if (isPermissive) widen(zodSchema, jsonSchema);
@@ -38,7 +38,7 @@ function convert(root: z.ZodType, isPermissive: boolean): Json {
   try {
     const converted = z.toJSONSchema(root, { target: "draft-2020-12", io: "input", override, unrepresentable });
     const document = JSON.parse(JSON.stringify(converted)) as Json;
-    removeUnsupported(document, (source) => !flagged.has(source) && isPortablePattern(source));
+    removeUnsupported(document, (source) => !patternsWithFlags.has(source) && isPortablePattern(source));
     return document;
   } catch (thrown) {
     if (thrown instanceof CotalError) throw thrown;

@@ -47,7 +47,7 @@ const changesType = anywhere((schema) => {
   return mayBeAsync(schema) || !z.safeParse(definition.innerType, definition.defaultValue).success;
 });
 
-/** Parses a valid value without applying transforms. */
+/** Parses a valid value without applying transforms, giving the JSON that the published schema describes. */
 async function wireForm(schema: Schema, value: unknown): Promise<unknown> {
   if (!changesType(schema)) return (await parse(schema, value)).data;
   const def = definitionOf(schema);
