@@ -54,6 +54,7 @@ export function deliveryHandlers({
       const membership = await groups.change({ kind: "leave", pattern: channel }, caller, signal);
       return membership === undefined ? {} : { membership };
     },
+    // `hears` asks who receives the channel's posts. The alternative asks whom a mention there would reach.
     [Name.Members]: (args) => (args.of === "hears" ? readMembers : readMentionRecipients)(store, space, args),
     [Name.ReloadCreds]: () => reload(),
     [Name.DurableList]: ({ cursor }, { caller }) => listMemberships(store, space, caller, cursor),

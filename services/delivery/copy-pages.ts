@@ -3,11 +3,11 @@
  *
  * Invariants
  * 1. The consumer moves only over copies that the member has handled: every copy before `from` must be acknowledged,
- *    and the member vouches for those from there up to `handled`.
+ *    and the request states that the member has handled those from `from` up to `handled`.
  * 2. A cursor includes its copy's time, so it is rejected if the stream has lost that copy and reused the sequence.
- * 3. A page never omits a copy. It ends before one that it cannot carry, which the member then pulls.
- * 4. A reset has no compare-and-set. If two sessions of one actor read at once, it can undo the acknowledgements that
- *    the other made during this request, and those copies are delivered again.
+ * 3. A page never omits a copy. It ends before one that it cannot include, which the member pulls from its consumer.
+ * 4. A consumer reset has no compare-and-set. If two sessions of one actor read at once, one session's reset can undo
+ *    the acknowledgements that the other made during this request, and those copies are delivered again.
  */
 import { isUtf8 } from "node:buffer";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -31,12 +31,12 @@ import { type ReadAcl, storedAcl } from "./mediator/read-list.ts";
 import { maxReplyBytes } from "./mediator/reply-limits.ts";
 import { type ConsumerLocation, copiesLocation } from "./status/tiers.ts";
 
-/** The first version that can reset a consumer. */
+/** The first nats-server version that can reset a consumer. */
 const RESET_VERSION: Version = [2, 14];
 const PAGE_BYTES = 900_000;
 /** Allowance for a copy's numbers and punctuation in the reply. */
 const COPY_OVERHEAD = 64;
-const SOURCE = new RegExp(`\r\n${Header.SourceSubject}: (\\S+)\r\n${Header.SourceSequence}: (\\d+)`);
+const SOURCE_HEADERS = new RegExp(`\r\n${Header.SourceSubject}: (\\S+)\r\n${Header.SourceSequence}: (\\d+)`);
 
 export async function copyPage(
   store: NatsConnection,
@@ -67,7 +67,7 @@ function encodeCopies(entries: readonly PageEntry[], acl: ReadAcl, maxBytes: num
   const readable = new Set<string>();
   let bytes = 0;
   for (const { seq, timeMs, headerText = "", data } of entries) {
-    const [, source, sourceSeq] = SOURCE.exec(headerText) ?? [];
+    const [, source, sourceSeq] = SOURCE_HEADERS.exec(headerText) ?? [];
     if (source === undefined || !isUtf8(data)) break;
     if (!readable.has(source) && !acl.covers(parseSubject(source)?.rest ?? "")) break;
     readable.add(source);
@@ -94,6 +94,7 @@ async function acknowledge(
   const { stream, durable, filter } = location;
   const [state] = await Promise.all([durableState(store, stream, durable), assertStored(store, location, handled)]);
   if (state === undefined) throw pagingError("this actor has no inbox");
+  // Without unacknowledged deliveries (`out`), everything delivered is settled.
   const settledSeq = state.out > 0 ? state.floorSeq : state.deliveredSeq;
   if (settledSeq >= handled.seq) return;
   const oldest = await leaderNext(store, stream, filter, settledSeq + 1);

@@ -4,7 +4,7 @@
  * Invariants
  * 1. All files are read first, so an invalid one changes nothing.
  * 2. A connection is left alone if its file still holds the credential last sent to the broker (`isPresented`).
- * 3. `taken` in the reply is true only once the broker has accepted the new credential.
+ * 3. In the reply, `taken` means that the broker has accepted a new credential.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Connection } from "../../shared/broker/connection/connect.ts";

@@ -15,6 +15,7 @@ import { type Untaken, createUntakenWatch } from "./untaken.ts";
 
 export type AnycastEvent =
   | RailEvent
+  /** A notice was published: the direct message that tells a sender who took its request. */
   | { readonly kind: "noticed" }
   | { readonly kind: "notice-failed"; readonly cause: unknown }
   | { readonly kind: "swept"; readonly swept: AnycastSweepResult; readonly untaken: readonly Untaken[] }
@@ -25,7 +26,7 @@ export type AnycastOptions = {
   readonly me: Principal;
   readonly front: NatsConnection;
   readonly store: NatsConnection;
-  /** Maximum takes handled at once. `perHolder` is the same limit for one holder of a role. */
+  /** Maximum takes handled at once, in total and (`perHolder`) from one holder of a role. */
   readonly concurrency: number;
   readonly perHolder: number;
   readonly onEvent: (event: AnycastEvent) => void;

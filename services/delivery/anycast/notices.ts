@@ -3,8 +3,8 @@
  * are stored in `owed` in the request's KV row.
  *
  * Invariants
- * 1. A notice is removed from its row only after it is published. After a crash in between, the next publisher finds it
- *    in the stream and does not repeat it, however much later that is (`publishOnce` in `store.ts`).
+ * 1. A notice is removed from its row only after it is published. After a crash in between, the next publisher finds
+ *    the notice in the stream, even much later, and does not repeat it (`publishOnce` in `store.ts`).
  * 2. Work on one row never overlaps in a process. Two processes may publish a notice, with identical id and bytes.
  * 3. Failures are retried with backoff. Rows that do not fit in the in-memory queue are left to `sweep.ts`.
  */

@@ -80,8 +80,8 @@ type Snapshot = {
   readonly stored: StoredRequest | undefined;
   readonly found: FoundRow | undefined;
   /**
-   * A stream can lose a request, for example in a power cut, and reuse its sequence. The old row is then ignored,
-   * except for this, its last notice number. New notices continue from it, so that their IDs are unique.
+   * A stream can lose a request, for example in a power cut, and reuse its sequence. The lost request's row is then
+   * ignored, except for its last notice number, given here. New notices continue from that number to get unique IDs.
    */
   readonly lostRev?: number;
 };

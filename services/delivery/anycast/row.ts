@@ -122,7 +122,7 @@ export function decideTake(
   return { kind: "write", row: { ...found, taker: holder, previous, count, at: now, rev, owed } };
 }
 
-/** Tells each notice added since `before` where the search for an already published duplicate starts. */
+/** Sets `after` (see `PendingNotice`) on the notices that `row` has and its earlier version `before` did not. */
 export function withNoticeSearchStart(row: TakenRow, before: AnycastRow | undefined, after: number): TakenRow {
   const previousRev = before?.rev ?? 0;
   return { ...row, owed: row.owed.map((notice) => (notice.rev > previousRev ? { ...notice, after } : notice)) };

@@ -128,8 +128,8 @@ const MAX_ROUNDS = 16;
  * Only the delivery service publishes on the notice's subject. Search it from `notice.after` for identical bytes, then
  * publish with the expected last sequence, so that a repeated or concurrent call stores nothing.
  *
- * Any client can squat on the notice's id by sending itself a message with it. A `duplicate` ack therefore proves
- * nothing: search again, then publish without the id header (§8.1).
+ * Any client can use up the notice's `Nats-Msg-Id` by sending itself a message with that id. A `duplicate` ack
+ * therefore does not prove that the notice is stored: search again, then publish without the id header (§8.1).
  */
 async function publishOnce(nc: NatsConnection, writer: Writer, dm: string, notice: Notice): Promise<void> {
   const { subject, id, data } = notice;

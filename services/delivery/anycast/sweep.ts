@@ -3,8 +3,8 @@
  * interrupted by a crash, and removes a row one day after first seeing that its request has left the queue (`offAt`).
  *
  * Invariants
- * 1. The row of a queued request is never removed. A request has left the queue for good if the leader does not have
- *    it, its sequence is below the first, or the stream was recreated.
+ * 1. The row of a queued request is never removed. A request has left the queue for good if the stream leader does not
+ *    have it, its sequence is below the stream's first, or the stream was recreated.
  * 2. A row is never removed while it lists notices (`owed`) that have yet to be sent to the request's sender.
  * 3. Updates and removals are conditional on the row's revision, so several processes can sweep at once.
  */
@@ -109,13 +109,13 @@ function countTaken(taken: Map<string, number>, { row }: ScannedRequestRow): voi
 }
 
 export function startAnycastSweep(
-  pass: () => Promise<void>,
+  sweep: () => Promise<void>,
   everyMs = SWEEP_EVERY_MS,
 ): { readonly stop: () => Promise<void> } {
   const stopping = new AbortController();
   const run = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
-      await pass();
+      await sweep();
       await pause(everyMs, stopping.signal);
     }
   };

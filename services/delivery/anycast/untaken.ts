@@ -2,8 +2,8 @@
  * Detects role requests that were delivered but never taken (§8.1), which indicates a holder that is hoarding, stuck or
  * outdated. It compares each consumer's unacknowledged count with the rows marked as taken.
  *
- * The two are not read atomically, and a request may legitimately wait for up to the ack wait. So a difference is
- * reported only if two consecutive sweeps, ten minutes apart, both see it.
+ * The two counts are not read atomically, and a request may legitimately stay untaken for up to the ack wait. So a
+ * difference is reported only if two consecutive sweeps, ten minutes apart, both see it.
  */
 export type Untaken = { readonly role: string; readonly count: number };
 
@@ -22,8 +22,8 @@ export function createUntakenWatch(): UntakenWatch {
         if (untaken > 0) current.set(role, untaken);
       }
       const persistent = [...current].flatMap(([role, count]) => {
-        const both = Math.min(count, previous.get(role) ?? 0);
-        return both > 0 ? [{ role, count: both }] : [];
+        const inBothSweeps = Math.min(count, previous.get(role) ?? 0);
+        return inBothSweeps > 0 ? [{ role, count: inBothSweeps }] : [];
       });
       previous = current;
       return persistent;

@@ -62,7 +62,7 @@ export function createConnectionChecker(deps: ConnectionCheckerDeps): Connection
       startedAt = now();
       latestScan = await scan(names);
       if (latestScan.found.size > 0) {
-        // This is either a late login or a credential that still works. A second round shows which.
+        // A connection found now is a late login, or has a credential that still works. A second round shows which.
         await kickAll(deps, latestScan, tallies);
         await waitUntil(startedAt + SETTLE_MS);
         const before = latestScan;

@@ -15,7 +15,7 @@ import { type KickEvent, type ConnectionChecker, createConnectionChecker, create
 export type OpenCheckerOptions = {
   readonly space: string;
   /** Called after each scan, with the reason if it was incomplete. */
-  readonly onScan: (gap: string | undefined) => void;
+  readonly onScan: (whyIncomplete: string | undefined) => void;
   readonly onKicked: (event: KickEvent) => void;
 };
 

@@ -2,7 +2,7 @@
  * Scans the connections of all of a space's accounts on every server.
  *
  * Invariants
- * 1. A scan has no `gap` only if the server list was complete and identical before and after, every server listed all
+ * 1. A scan is complete only if the server list was complete and identical before and after, every server listed all
  *    its connections, each connection has a name, and this service's own connection was among them.
  * 2. An incomplete scan still returns what it found.
  */
@@ -37,14 +37,14 @@ export type ConnectionScanDeps = {
 
 /** Pages are small because each is one message and includes a JWT per connection. */
 const SIZES: PageSizes = { page: 512, overlap: 64 };
-const CHURN_GAP = "too many connections changed during the scan";
+const TOO_MUCH_CHURN = "too many connections changed during the scan";
 const MAX_ATTEMPTS = 3;
 
 export async function scanConnections(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): Promise<ConnectionScan> {
   for (let attempt = 1; ; attempt += 1) {
     const scan = await scanOnce(deps, wanted);
-    // Churn is the only gap that an immediate retry is likely to fix.
-    if (scan.gap !== CHURN_GAP || attempt === MAX_ATTEMPTS) return scan;
+    // Of the reasons for an incomplete scan, an immediate retry is likely to fix only connection churn.
+    if (scan.gap !== TOO_MUCH_CHURN || attempt === MAX_ATTEMPTS) return scan;
   }
 }
 
@@ -52,7 +52,7 @@ async function scanOnce(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): 
   const { gather, accounts } = deps;
   const self = deps.self();
   const before = await listBrokerServers(gather);
-  const gaps: (string | undefined)[] = [before.gap];
+  const problems: (string | undefined)[] = [before.gap];
   const found = new Map<string, ConnectionRef[]>();
   let isSelfSeen = false;
   for (const [index, account] of accounts.entries()) {
@@ -65,13 +65,13 @@ async function scanOnce(deps: ConnectionScanDeps, wanted: ReadonlySet<string>): 
         }
         if (index === 0 && self?.server === server.id && self.cid === cid) isSelfSeen = true;
       });
-      gaps.push(gap);
+      problems.push(gap);
     }
   }
   const after = await listBrokerServers(gather);
-  gaps.push(isSameSet(before.servers, after.servers) ? after.gap : "a server joined or left during the scan");
-  if (!isSelfSeen) gaps.push("the broker did not list this service's own connection");
-  return { found, gap: gaps.find((gap) => gap !== undefined) };
+  problems.push(isSameSet(before.servers, after.servers) ? after.gap : "a server joined or left during the scan");
+  if (!isSelfSeen) problems.push("the broker did not list this service's own connection");
+  return { found, gap: problems.find((gap) => gap !== undefined) };
 }
 
 /** Lists one account's connections on one server. Returns the reason if the listing is incomplete. */
@@ -93,7 +93,7 @@ async function listConnections(
       isUnnamed ||= name === undefined;
       onConnection(name, connection.cid);
     }
-    if (next.kind === "moving") return CHURN_GAP;
+    if (next.kind === "moving") return TOO_MUCH_CHURN;
     if (next.kind === "end") break;
     offset = next.offset;
   }

@@ -59,14 +59,14 @@ async function backfillMember(
   otherMemberships: readonly Member[],
   joins: readonly [number, number][],
 ): Promise<void> {
-  const { space, view, batching, position, stamp, commit } = deps;
+  const { space, view, batching, position, stamp: readCopyLimit, commit } = deps;
   const { subject } = targetOf(space, member.lifecycle.key);
   for await (const entry of postsBetween(deps, member.row.pattern, from, position())) {
     const post = readPost(deps.nc, entry);
     if (post === undefined || view.classOf(post.channel) !== "durable") continue;
     if (!view.reads(member.lifecycle.key, post.channel)) continue;
     if (otherMemberships.some((other) => coversChannel(other, post.channel) && wasMemberAt(other, entry.seq))) continue;
-    batching.add({ subject, data: entry.data, headers: copyHeaders(post, CopyKind.Durable, await stamp()) });
+    batching.add({ subject, data: entry.data, headers: copyHeaders(post, CopyKind.Durable, await readCopyLimit()) });
     if (batching.isFull()) await commit([...joins, [member.revision, entry.seq]]);
   }
 }

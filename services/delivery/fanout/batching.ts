@@ -53,7 +53,7 @@ export type CopyBatcherDeps = {
 
 export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyBatcher {
   const { nc, writer, location, groups, onStored } = deps;
-  const { dlv } = spaceNames(location.space);
+  const { dlv: copyStream } = spaceNames(location.space);
   let row = claimed.row;
   let copies: BatchMessage[] = [];
   let bytes = 0;
@@ -64,9 +64,9 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
   const storeAfter = async (previous: Promise<Marker>, row: MarkerRow) => {
     const counts = { copies: copies.length, skipped: skipped.count() };
     const messages = [...copies, ...skipped.takeRecords()];
-    const staged = groups > MAX_PIPELINED_GROUPS ? undefined : stageBatch(nc, dlv, messages);
+    const staged = groups > MAX_PIPELINED_GROUPS ? undefined : stageBatch(nc, copyStream, messages);
     const { seq } = await previous;
-    const commit = () => (staged ?? stageBatch(nc, dlv, messages)).commit(markerMessage(location, row, seq));
+    const commit = () => (staged ?? stageBatch(nc, copyStream, messages)).commit(markerMessage(location, row, seq));
     let marker: Marker;
     if (messages.length === 0) marker = await writeMarker(writer, location, row, seq);
     else marker = { row, seq: (await writer.effect(commit)).lastSeq };

@@ -49,11 +49,11 @@ export function readPost({ info }: NatsConnection, entry: StoredEntry): Post | u
 /** Returns past and present members who may read the channel, sorted. `shouldReceive` filters them for one post. */
 export function targetsOf(view: View, space: string, channel: string): Target[] {
   const found: Target[] = [];
-  const { dlv } = spaceSubjects(space);
+  const { dlv: copySubject } = spaceSubjects(space);
   for (const [lifecycle, rows] of view.memberships.covering(channel)) {
     const member = rows[0]?.lifecycle;
     if (member === undefined || !view.reads(lifecycle, channel)) continue;
-    found.push({ lifecycle, uid: member.uid, subject: dlv(member.principal, member.uid), rows });
+    found.push({ lifecycle, uid: member.uid, subject: copySubject(member.principal, member.uid), rows });
   }
   return sortTargets(found);
 }

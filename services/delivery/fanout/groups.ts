@@ -3,10 +3,10 @@
  *
  * Invariants
  * 1. The group count in effect is the one in the markers; the setting is only the target. Every process polls both, and
- *    checks immediately after a fan-out writer fails.
+ *    checks them immediately after a fan-out writer fails.
  * 2. The process that changes the count holds the lease of group 0. That only avoids contention; correctness comes from
  *    compare-and-set on the markers.
- * 3. A join or leave goes to its group's fan-out writer. If that is in another process, the error names the instance.
+ * 3. A join or leave goes to its group's fan-out writer. If another process runs that writer, the error names it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -73,7 +73,7 @@ const STOP_MS = 1500;
 type Supervisor = {
   readonly wakeSignal: WakeSignal;
   readonly stopping: AbortSignal;
-  /** `undefined` while regrouping. */
+  /** The running groups, or `undefined` while regrouping. */
   holding: GroupLeases | undefined;
 };
 
@@ -187,6 +187,7 @@ async function regroupWithLease(options: GroupsOptions, { wakeSignal, stopping }
 }
 
 async function wrongInstanceError(nc: NatsConnection, location: LeaseId, me: string): Promise<CotalError> {
+  // A lease's `holder` has the form `uid.epoch.instanceId`.
   const [, , instanceId] = (await readLease(nc, location))?.row.holder.split(".") ?? [];
   // The lease may still name an earlier run of this instance.
   if (instanceId === undefined || instanceId === me) return noWriterError();

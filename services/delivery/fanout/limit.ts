@@ -5,7 +5,7 @@ import { spaceNames } from "../../../shared/protocol/base/names.ts";
 
 export type CopyLimitReader = () => Promise<string>;
 
-/** Half of the five seconds, which leaves time to store the copies. */
+/** Half of the allowed five seconds. The other half leaves time to store the copies. */
 const FRESH_MS = 2500;
 const NONE = "none";
 

@@ -26,13 +26,13 @@ export async function writeMarker(
   row: MarkerRow,
   expectedSeq: number,
 ): Promise<Marker> {
-  const { dlv } = spaceNames(space);
+  const { dlv: copyStream } = spaceNames(space);
   const subject = spaceSubjects(space).dlvMarker(group);
   const data = encodeJson(row);
   const seq =
     expectedSeq === 0
-      ? await writer.create(dlv, subject, data, { headers: NEVER_EXPIRES })
-      : await writer.cas(dlv, subject, data, expectedSeq, { headers: NEVER_EXPIRES });
+      ? await writer.create(copyStream, subject, data, { headers: NEVER_EXPIRES })
+      : await writer.cas(copyStream, subject, data, expectedSeq, { headers: NEVER_EXPIRES });
   return { row, seq };
 }
 

@@ -2,11 +2,11 @@
  * Saves a second copy of a group's marker in the leases bucket, which has no age limit.
  *
  * A starting broker ignores `Nats-TTL: never` and can remove a marker that is older than the delivery age limit.
- * Without the saved one, the next writer would copy every post since each member joined again.
+ * Without the saved marker, the next writer would repeat every copy made since each member joined.
  *
  * Invariants
- * 1. Only stored markers are saved. A missed or late save can therefore repeat copies but never skip any, so it needs
- *    no fence and its failure does not stop the writer.
+ * 1. A marker is saved only after its batch is stored. A missed or late save can therefore repeat copies but never skip
+ *    any, so a save needs no fence, and a failed save does not stop the writer.
  * 2. The saved marker is used only if the original has expired. If the stream was lost, so were the copies, and they
  *    must be written again.
  */
@@ -60,6 +60,7 @@ export async function readExpiredMarker(options: GroupWriterOptions): Promise<St
   const saved = entry && SavedMarker.safeParse(parseJson(entry.data)).data;
   if (entry === undefined || saved === undefined || !matchesGroupCount(saved.row, groups)) return undefined;
   const { config, created, firstSeq } = await streamState(nc, spaceNames(space).dlv);
+  // Expired, not lost: the stream of copies (`dlv`) predates the save, and its start has moved past the marker.
   const hasExpired = numberIn(config, "max_age") > 0 && Date.parse(created) <= entry.timeMs && firstSeq > saved.seq;
   return hasExpired ? { row: saved.row, seq: 0, timeMs: entry.timeMs } : undefined;
 }

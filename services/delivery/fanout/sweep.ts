@@ -41,16 +41,16 @@ export async function sweep(deps: CopySweepDeps, position: number): Promise<void
 }
 
 async function sweepCopies({ nc, space, writer, view, onSwept }: CopySweepDeps, lifecycle: string): Promise<void> {
-  const { dlv } = spaceNames(space);
+  const { dlv: copyStream } = spaceNames(space);
   const { subject } = targetOf(space, lifecycle);
   let removed = 0;
   for (let seq = 1; ;) {
-    const entry = await leaderNext(nc, dlv, subject, seq);
+    const entry = await leaderNext(nc, copyStream, subject, seq);
     if (entry === undefined) break;
     seq = entry.seq + 1;
     const source = parseSubject(entry.headers?.get(Header.SourceSubject) ?? "");
     if (source !== undefined && view.reads(lifecycle, source.rest)) continue;
-    await writer.effect(() => remove(nc, dlv, entry.seq));
+    await writer.effect(() => remove(nc, copyStream, entry.seq));
     removed += 1;
   }
   if (removed > 0) onSwept(removed);

@@ -4,8 +4,8 @@
  * Invariants
  * 1. A wake-up is only a hint. Writers read the store for themselves, and also wake periodically.
  * 2. Every post and read list change wakes all writers.
- * 3. A subscription sees a post slightly before it is readable. One shared poller therefore rechecks the store with
- *    backoff, and wakes the writers again if it has advanced.
+ * 3. A subscription sees a post slightly before the stream can return it. One shared poller therefore rechecks the
+ *    store's last sequences with backoff, and wakes the writers again if they have advanced.
  */
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
 import { streamState } from "../../../shared/broker/streams/ensure.ts";
@@ -34,14 +34,14 @@ const POLL_DELAYS_MS = [0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 1000];
 export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal {
   const { chat, bucket } = spaceNames(space);
   const latches = new Set<Latch>();
-  const watcher = createLatch();
+  const pollerLatch = createLatch();
   const stopping = new AbortController();
   const wakeAll = (): void => {
     for (const latch of latches) latch.notify();
   };
   const onActivity = (): void => {
     wakeAll();
-    watcher.notify();
+    pollerLatch.notify();
   };
   const subjects = [spaceSubjects(space).chatAll, kvAll(bucket.acl)];
   const subscriptions: Subscription[] = subjects.map((subject) => nc.subscribe(subject, { callback: onActivity }));
@@ -52,7 +52,7 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
     return `${lastSeq} ${lists.seq()}`;
   };
   const hasWaiter = (): boolean => [...latches].some((latch) => latch.isWaiting());
-  void poll(watcher, { readPositions, wakeAll, hasWaiter }, stopping.signal);
+  void poll(pollerLatch, { readPositions, wakeAll, hasWaiter }, stopping.signal);
 
   const createSignal = (onStop: () => void): WakeSignal => {
     const latch = createLatch();
@@ -82,14 +82,14 @@ type PollDeps = {
 };
 
 async function poll(
-  watcher: Latch,
+  pollerLatch: Latch,
   { readPositions, wakeAll, hasWaiter }: PollDeps,
   stopping: AbortSignal,
 ): Promise<void> {
   let [attempt, lastPositions] = [0, ""];
   while (!stopping.aborted) {
     // New activity has just woken the writers, so skip this poll and restart the backoff.
-    if (await watcher.wait(POLL_DELAYS_MS[attempt] ?? IDLE_MS)) {
+    if (await pollerLatch.wait(POLL_DELAYS_MS[attempt] ?? IDLE_MS)) {
       attempt = 0;
       continue;
     }

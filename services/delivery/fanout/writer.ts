@@ -6,7 +6,8 @@
  * Invariants
  * 1. Sweeps, joins and leaves run between batches, and wait until the earlier batches are stored. `view` is refreshed
  *    whenever a batch is sent, so the next batch uses current permissions.
- * 2. `position` is the last post handled. The stored marker trails it only by pending batches and posts with no copies.
+ * 2. `position` is the last post handled. The stored marker is behind only by unstored batches and by posts that
+ *    needed no copies.
  * 3. Any failure ends the writer. The next one resumes from the marker, without gaps or duplicates. Memory use does not
  *    depend on the backlog.
  * 4. A writer stops if the group count changes, or its marker is sealed in preparation for that (`regroup.ts`).
@@ -66,7 +67,7 @@ async function claimAndWrite(
   const { view } = claimed;
   let position = claimed.marker.row.sequence;
   let part = claimed.marker.row.part;
-  let sweptAcl = claimed.marker.row.acl;
+  let sweptAclRevision = claimed.marker.row.acl;
   const readCopyLimit = createCopyLimitReader(nc, space);
   const rows = createRowWriter(space, writer, view);
   const batching = createCopyBatcher(
@@ -87,7 +88,7 @@ async function claimAndWrite(
   const markerRow = (progress: Pick<MarkerRow, "part" | "joins"> = {}): MarkerRow => ({
     v: 1,
     sequence: position,
-    acl: sweptAcl,
+    acl: sweptAclRevision,
     ...markerIdentity(options, mode),
     ...progress,
   });
@@ -122,7 +123,7 @@ async function claimAndWrite(
     // Sweeps and membership changes must see the copies of earlier batches.
     if (view.toSweep.size > 0 || hasChanges(membershipDeps)) await batching.stored();
     if (view.toSweep.size > 0) await sweep(sweepDeps, position);
-    sweptAcl = aclSeq;
+    sweptAclRevision = aclSeq;
     // Run one round of joins and leaves. If it made progress and some remain, start the next without waiting.
     if (hasChanges(membershipDeps) && (await changeMemberships(membershipDeps)) && hasChanges(membershipDeps))
       wakeSignal.wake();

@@ -24,6 +24,7 @@ import {
   feedRow,
 } from "../../../shared/protocol/chat/membership-feed.ts";
 
+/** The result of one `put`: the feed's total rows, and how many rows were written and removed. */
 export type FeedPass = { readonly rows: number; readonly written: number; readonly removed: number };
 
 export type FeedBucket = {

@@ -57,5 +57,5 @@ export function followDurable(nc: NatsConnection, space: string): DurableView {
   };
 }
 
-/** Membership starts at `joined` and lasts until `left`, when its end position is recorded. */
+/** A `leaving` actor still counts as a member, because its end position is recorded only at `left`. */
 const isMember = ({ state }: MemberRow): boolean => state === "joined" || state === "leaving";

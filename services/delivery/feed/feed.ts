@@ -4,7 +4,7 @@
  * Invariants
  * 1. The feed is for display only. Its credentials can read subscriptions and memberships, and write only the feed and
  *    its lease.
- * 2. Only the lease holder scans. Two at once are harmless, because they write the same data by compare-and-set.
+ * 2. Only the lease holder scans. Two scans at once are harmless, because both write the same data by compare-and-set.
  * 3. Scanning takes at most 5% of the time. A large space is scanned less often, and readers see the feed's age.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -23,6 +23,7 @@ import { type DurableView, followDurable } from "./durable.ts";
 import { type LiveView, createLiveScanner } from "./live.ts";
 
 export type FeedEvent =
+  /** A scan was stored. `pass` counts its rows and writes, and `gap` is the reason if the scan was incomplete. */
   | { readonly kind: "looked"; readonly pass: FeedPass; readonly gap: string | undefined; readonly ms: number }
   | { readonly kind: "failed"; readonly error: CotalError };
 
@@ -96,8 +97,8 @@ async function scanLoop(options: FeedOptions, signal: AbortSignal): Promise<void
       const [liveView] = await Promise.all([live(), durable.refresh()]);
       if (signal.aborted) return;
       const view = { v: 1, at: Date.now(), gap: liveView.gap ?? null, by: instanceId } as const;
-      const pass = await bucket.put(buildFeedEntries(liveView, durable), view);
-      onEvent({ kind: "looked", pass, gap: liveView.gap, ms: performance.now() - startedAt });
+      const rowCounts = await bucket.put(buildFeedEntries(liveView, durable), view);
+      onEvent({ kind: "looked", pass: rowCounts, gap: liveView.gap, ms: performance.now() - startedAt });
     } catch (thrown) {
       onEvent({ kind: "failed", error: toCotalError(thrown) });
     }
@@ -105,9 +106,10 @@ async function scanLoop(options: FeedOptions, signal: AbortSignal): Promise<void
   }
 }
 
+/** `omitted` counts the principal's subscriptions that were not read, because a connection had too many. */
 type MemberPatterns = { readonly live: string[]; readonly durable: string[]; omitted: number };
 
-/** Merges live subscriptions and durable memberships by principal. Principals with neither are omitted. */
+/** Merges live subscriptions and durable memberships by principal. A principal with neither gets no entry. */
 export function buildFeedEntries({ subscribers }: LiveView, durable: Pick<DurableView, "all">): Map<string, FeedEntry> {
   const members = new Map<string, MemberPatterns>();
   const memberFor = (id: string): MemberPatterns => {

@@ -2,8 +2,9 @@
  * Collects live channel subscriptions from every server for the membership feed (§8).
  *
  * Invariants
- * 1. If a server does not list its connections, its last listing is reused while the cluster still counts it, up to
- *    `STALE_LISTING_MS`, and `gap` reports it. A slow server must not make members appear to leave.
+ * 1. If a server does not list its connections, the scan is marked incomplete and that server's last listing is
+ *    reused, so that its members do not appear to leave. Reuse ends when the cluster no longer counts the server, or
+ *    after `STALE_LISTING_MS`.
  * 2. Memory use is bounded by the number of connections.
  */
 import type { Gather } from "../../../shared/broker/cluster/gather.ts";
@@ -42,12 +43,12 @@ export function createLiveScanner(deps: LiveScanDeps): () => Promise<LiveView> {
   const cache = new Map<string, CachedListing>();
   return async () => {
     const { servers, gap } = await listBrokerServers(gather);
-    const gaps: string[] = gap === undefined ? [] : [gap];
+    const problems: string[] = gap === undefined ? [] : [gap];
     let unnamed = 0;
     for (const server of servers) {
       const cached = cache.get(server.id) ?? { names: new Map(), subscribers: [], at: now() };
       const listing = await listSubscriptions(deps, server, cached.names);
-      if (listing.kind === "missing") gaps.push(listing.why);
+      if (listing.kind === "missing") problems.push(listing.why);
       else {
         cached.subscribers = listing.subscribers;
         cached.at = now();
@@ -60,10 +61,10 @@ export function createLiveScanner(deps: LiveScanDeps): () => Promise<LiveView> {
       const isGone = (!answered.has(id) && gap === undefined) || now() - at > STALE_LISTING_MS;
       if (isGone) cache.delete(id);
     }
-    if (unnamed > 0) gaps.push(`${unnamed} connections have no principal name`);
+    if (unnamed > 0) problems.push(`${unnamed} connections have no principal name`);
     return {
       subscribers: [...cache.values()].flatMap(({ subscribers }) => subscribers),
-      gap: gaps.length === 0 ? undefined : gaps.join("; "),
+      gap: problems.length === 0 ? undefined : problems.join("; "),
     };
   };
 }

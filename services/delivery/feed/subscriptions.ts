@@ -26,6 +26,7 @@ export type ConnectionSubscriptions = {
   /** The principal, as `owner.actor`. */
   readonly id: string;
   readonly patterns: readonly string[];
+  /** Number of subscriptions that were not read (invariant 1). */
   readonly omitted: number;
 };
 
@@ -122,7 +123,7 @@ function toBatches(first: number, counted: readonly ListedConnection[], maxSubsc
   return batches;
 }
 
-/** Returns `undefined` if the server stops responding. Connections that have closed are omitted. */
+/** Returns `undefined` if the server stops responding. Connections that have closed are left out. */
 async function readBatch(
   deps: SubscriptionScanDeps,
   server: Server,

@@ -74,7 +74,8 @@ export function subscribeToReports(front: NatsConnection, space: string, reports
   const prefix = handledAll.slice(0, -1);
   return front.subscribe(handledAll, {
     callback: (error, message) => {
-      // A client can direct a message that it pulls to any subscription. That keeps its stored subject and has a reply.
+      // Ignore a message that a client pulled and directed to this subscription. It keeps its stored subject, and has a
+      // reply subject.
       if (error !== null || message.reply || !message.subject.startsWith(prefix)) return;
       reports.add(message.subject.slice(prefix.length), message.data);
     },

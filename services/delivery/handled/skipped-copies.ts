@@ -33,7 +33,7 @@ export type SkippedCopies = {
   readonly add: (post: PostId, uid: string) => void;
   readonly count: () => number;
   readonly recordCount: () => number;
-  /** Returns the records to store, and starts again. */
+  /** Returns the records to store, and clears them. */
   readonly takeRecords: () => BatchMessage[];
 };
 
@@ -69,13 +69,13 @@ export function createSkippedCopies(space: string): SkippedCopies {
 
 /** Returns the lifecycle UIDs whose copies of this post were skipped. */
 export async function readSkipped(nc: NatsConnection, space: string, post: PostId): Promise<ReadonlySet<string>> {
-  const { dlv } = spaceNames(space);
+  const { dlv: copyStream } = spaceNames(space);
   const subject = spaceSubjects(space).dlvSkipped(blockOf(post));
   const found = new Set<string>();
   for (
-    let entry = await leaderNext(nc, dlv, subject, 1);
+    let entry = await leaderNext(nc, copyStream, subject, 1);
     entry;
-    entry = await leaderNext(nc, dlv, subject, entry.seq + 1)
+    entry = await leaderNext(nc, copyStream, subject, entry.seq + 1)
   ) {
     const { uids, posts } = SkipRecord.parse(parseJson(entry.data));
     const match = posts.find(({ seq, timeMs }) => seq === post.seq && timeMs === post.timeMs);

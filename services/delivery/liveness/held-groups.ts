@@ -12,7 +12,10 @@ import { Plane } from "../../../shared/protocol/base/subjects.ts";
 import { createLiveness } from "../../../shared/service/liveness.ts";
 import { livenessStateFromLeases } from "./verdict.ts";
 
-/** One process of the service. A newer process has a higher epoch (§13.1) and may take an older one's live leases. */
+/**
+ * One process of the service, not a workflow run. A newer process has a higher epoch (§13.1) and may take an older
+ * one's live leases.
+ */
 export type Run = {
   readonly uid: string;
   readonly epoch: number;
@@ -36,7 +39,7 @@ export type PlaneOptions = {
   readonly groups: () => Promise<number>;
   readonly front: NatsConnection;
   readonly store: NatsConnection;
-  /** This run's holder name in lease rows. */
+  /** This process's holder name in lease rows. */
   readonly holder: string;
   readonly onDropped: (why: string) => void;
   readonly unbindDelayMs?: number;

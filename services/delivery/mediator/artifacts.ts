@@ -28,6 +28,7 @@ export async function artifacts(
   const missing: string[] = [];
   let bytes = 0;
   for (const [index, digest] of requested.entries()) {
+    // `epc` is the stream of endpoint contracts.
     const entry = await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest }));
     if (entry === undefined) {
       missing.push(digest);

@@ -1,8 +1,8 @@
 /**
  * The bucket scans behind the `recipients` read: who is online, who has an inbox, and who is a member of a channel.
  *
- * Every active sender asks every few seconds, so a large scan is cached for a time proportional to its size. A small
- * one is repeated for each request, and is therefore current.
+ * Every active sender makes this read every few seconds, so a large scan is cached for a time proportional to its
+ * size. A small scan is repeated for each request, and is therefore current.
  */
 import { LRUCache } from "lru-cache";
 import { isCode } from "../../../shared/broker/errors.ts";
@@ -24,7 +24,7 @@ export type Directory = {
   readonly members: (channel: string) => Promise<readonly string[]>;
   /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
   readonly busyChannels: LRUCache<string, true>;
-  /** Records a lookup by a lifecycle, and returns whether many have made one recently. */
+  /** Records a lookup by this lifecycle. Returns whether many different lifecycles have made lookups recently. */
   readonly countSender: (uid: string) => boolean;
 };
 
@@ -68,6 +68,7 @@ export function createDirectory({ store, space, names }: Mediator): Directory {
     members: cached(async (channel) => {
       const { candidates, whole } = await findCandidateRecipients(store, space, {
         channel,
+        // A post later than any other reaches exactly the current members.
         seq: Number.MAX_SAFE_INTEGER,
         mentions: [],
       });

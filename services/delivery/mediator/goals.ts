@@ -1,4 +1,7 @@
-/** Reads a caller's own decisions, results and progress events. The caller's identity is part of every subject read. */
+/**
+ * The `goal` and `goals` reads: a caller's own decisions and results, from the stream of facts (`epf`), and progress,
+ * from the stream of events (`epe`). The caller's identity is part of every subject read.
+ */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import {
   parseEntry,

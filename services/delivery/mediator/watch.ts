@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. The caller's capabilities are read for every page, and again after waiting.
- * 2. A changed record is returned with the current value of both keys, so a slow watcher never applies a partial update.
+ * 2. A changed record is returned with its current spec and status, so a slow watcher never applies a partial update.
  * 3. An event's publisher and name come from its subject. Malformed and oversized events are skipped.
  */
 import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
@@ -43,6 +43,7 @@ import { isInSubtree } from "../../../shared/protocol/signed/handle-rights.ts";
 
 const PAGE_ENTRIES = 200;
 
+/** Events come from the `epe` stream. In the reply, `gap` means that the watcher may have missed entries. */
 export async function watch(
   mediator: Mediator,
   caller: Caller,
@@ -95,7 +96,7 @@ async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, ar
   const held = row?.value.capabilities ?? [];
   if (held.some((capability) => sufficient.some((needed) => containsCapability(capability, needed)))) return;
   if (held.includes(SERVE_CAPABILITY) && (await endpointOwner(mediator, endpoint)) === principal.owner) return;
-  if (await isLent(mediator, { principal, uid }, args)) return;
+  if (await hasHandleFor(mediator, { principal, uid }, args)) return;
   throw notExecuted(
     ErrorCode.PermissionDenied,
     `this actor may not watch these ${args.of} of ${endpoint}`,
@@ -104,7 +105,7 @@ async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, ar
 }
 
 /** Whether the caller has redeemed a handle for these records or events. */
-function isLent({ space, store }: Mediator, caller: Caller, args: WatchArgs): Promise<boolean> {
+function hasHandleFor({ space, store }: Mediator, caller: Caller, args: WatchArgs): Promise<boolean> {
   const tokens = args.of === "records" ? ["record", args.kind, args.id] : ["event", args.event];
   const path = tokens.filter((token) => token !== undefined).join(".");
   const ledger = brokerLedgerStore(store, createWriter({ nc: store }), space);

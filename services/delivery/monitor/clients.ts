@@ -1,8 +1,8 @@
 /**
  * Lists the front account's connections with their principals and message counts, and finds those over a limit.
  *
- * A connection's name comes with its whole JWT, so it is fetched only once. A listing may miss connections while others
- * close, which only postpones a finding.
+ * The broker reports a connection's name only along with its whole JWT, so each name is fetched once. A listing may
+ * miss connections while others close, which only postpones detecting a client that is over a limit.
  */
 import { type ListedConnection, connzDetailRequest, nameOf } from "../../../shared/broker/cluster/connection-pages.ts";
 import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";

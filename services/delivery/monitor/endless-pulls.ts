@@ -1,9 +1,10 @@
 /**
- * Finds and removes pulls that never expire on a role's queue. The consumer's `max_expires` does not apply to them, and
- * one whose reply subject has another subscriber even outlives its sender. Each would delay a request by the ack wait.
+ * Finds and removes pulls that never expire on a role's queue. The consumer's `max_expires` does not apply to such a
+ * pull, which even outlives its sender if its reply subject has another subscriber. A role request that is delivered
+ * to an abandoned pull is delayed by the ack wait.
  *
- * The broker cannot cancel a pull, so they are used up with empty messages, which are then deleted. A holder that
- * receives one, including one left by a crash, terminates it as malformed.
+ * The broker cannot cancel a pull, so we use the pulls up by queueing empty messages, which we then delete. A role
+ * holder that receives such a message, including one left by a crash, terminates it as malformed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
@@ -75,7 +76,7 @@ export function neverExpires(body: string): boolean {
   return !isSet("EXPIRES") && !isSet("NO_WAIT");
 }
 
-/** Reads the header that the broker adds at the import. Next to headers from the client, it could be forged. */
+/** Reads the header that the broker adds at the account import. If there are other headers, it could be forged. */
 function senderOf(message: Msg): string | undefined {
   const headers = headersOf(message);
   if (typeof headers !== "object" || headers.keys().length !== 1) return undefined;

@@ -1,12 +1,12 @@
 /**
  * Keeps principals disconnected for a while. Only a revocation makes the broker refuse a static credential, so their
- * connections are closed repeatedly, and a client's reconnect backoff does the rest.
+ * connections are closed repeatedly, and a client's reconnect backoff keeps it away in between.
  */
 import { pause } from "../../../shared/async/wait.ts";
 import type { Client } from "./clients.ts";
 
 const EXCLUDE_MS = 30_000;
-/** Plus a millisecond for each connection that has to be listed. */
+/** The pause between listings is this, plus a millisecond for each connection listed. */
 const POLL_MS = 250;
 
 type ExclusionDeps = {

@@ -16,7 +16,7 @@ import type { ServerWatch } from "./types.ts";
 
 const PROBE_MS = Math.max(250, pollInterval(1000));
 const INSPECT_MS = 300_000;
-/** Within `INSPECT_MS`. Updating the account JWTs, as a revocation does, also drops the routes once or twice. */
+/** Counted within `INSPECT_MS`. One or two drops are normal when account JWTs are updated, as in a revocation. */
 const DROPS_BEFORE_INSPECTING = 3;
 /** Shaped like the SDK's reply subjects for sends and pulls, so that the same patterns match them. */
 const PROBE_REPLIES = ["pub", "pull.probe.0"];

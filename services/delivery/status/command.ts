@@ -33,7 +33,7 @@ export async function deliveryStatus(
   return { about: "message", asOf, ...result };
 }
 
-/** The matching messages, and how much of each stream was searched (`whole` if all of it). */
+/** `found` has the matching messages. `looked` says how much of each stream was searched (`whole` if all of it). */
 type TraceResult = { readonly found: TracedMessage[]; readonly looked: SearchedRange[] };
 
 async function traceBySequence(
@@ -50,6 +50,7 @@ async function traceBySequence(
   // A role request (`ask`) leaves its stream once it is finished or cancelled, but its KV row still has its status.
   const request = await deps.statusOf(from, { seq, id });
   if (request.state === "unknown") return { found: [], looked };
+  // `off` means that it is no longer in the queue.
   return { found: [{ kind, seq, stream: source.stream, role: request.role, request, queue: "off" }], looked };
 }
 

@@ -77,9 +77,9 @@ export type Queues = { readonly queues: TierPending[]; readonly rolesLeft: Omitt
 /** Pending counts by role. `rolesLeft` counts omitted roles; `whole` is false if the broker truncated its list. */
 export async function queuesOf({ store, space }: DeliveryStatusDeps): Promise<Queues> {
   const { task } = spaceNames(space);
-  const { bySubject: of, isComplete: whole } = await subjectCounts(store, task, spaceSubjects(space).svcAll);
+  const { bySubject, isComplete: whole } = await subjectCounts(store, task, spaceSubjects(space).svcAll);
   const roles = new Set(
-    of.flatMap(([subject]) => parseSubject(subject)?.rest ?? []).filter((role) => ROLE_TOKEN.test(role)),
+    bySubject.flatMap(([subject]) => parseSubject(subject)?.rest ?? []).filter((role) => ROLE_TOKEN.test(role)),
   );
   const consumers = new Set<string>();
   for await (const { name } of consumersOf(store, task)) consumers.add(name);

@@ -29,10 +29,11 @@ export function feedTelemetry({
         scans.inc({ space, result: "failed" });
         return log.warn("Could not update the membership feed; retrying", { space, err: event.error });
       }
-      const { pass, gap, ms } = event;
+      // `gap` is the reason if the scan was incomplete.
+      const { pass: counts, gap, ms } = event;
       scans.inc({ space, result: gap === undefined ? "complete" : "partial" });
-      writes.inc({ space }, pass.written + pass.removed);
-      rows.set({ space }, pass.rows);
+      writes.inc({ space }, counts.written + counts.removed);
+      rows.set({ space }, counts.rows);
       // Ignore numbers that change between scans.
       const signature = gap?.replaceAll(/\d+/g, "");
       if (signature !== lastSignature && gap !== undefined)
@@ -40,7 +41,7 @@ export function feedTelemetry({
       if (signature !== lastSignature && gap === undefined)
         log.info("The membership feed is complete again", { space });
       lastSignature = signature;
-      log.debug("Updated the membership feed", { space, ...pass, ms });
+      log.debug("Updated the membership feed", { space, ...counts, ms });
     };
   };
 }

@@ -40,9 +40,9 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
       onGroup: (event: GroupEvent) => groups(space, event),
       onFeed: feed(space),
       onProbeDropped: () => dropped.inc({ space }),
-      onScan: (gap: string | undefined) => {
-        scans.inc({ space, result: gap === undefined ? "complete" : "partial" });
-        if (gap !== undefined) log.warn("Connection scan was incomplete", { space, why: gap });
+      onScan: (whyIncomplete: string | undefined) => {
+        scans.inc({ space, result: whyIncomplete === undefined ? "complete" : "partial" });
+        if (whyIncomplete !== undefined) log.warn("Connection scan was incomplete", { space, why: whyIncomplete });
       },
       onKicked: ({ principal, found, closed }: KickEvent) => {
         kicked.inc({ space }, closed);
