@@ -30,7 +30,7 @@ export async function stopUnadoptedRunners(data: string): Promise<void> {
   }
 }
 
-/** An instance's execution mode never changes (§9), because the agents that it has would be left without a manager. */
+/** An instance's execution mode never changes (§9), because a switch to `none` would leave its agents unmanaged. */
 export function claimInstance(
   scope: Pick<SpaceScope, "onClose">,
   { data, execution }: Pick<ManagerSettings, "data" | "execution">,

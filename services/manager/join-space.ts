@@ -1,4 +1,6 @@
-/** Connects a manager of the space's own deployment, and builds its clients for the store and the other daemons. */
+/**
+ * Connects one of the space's own (not remote) managers, and builds its clients for the store and other daemons.
+ */
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { resolve } from "node:path";
@@ -37,11 +39,11 @@ export type JoinedSpace = {
 
 export async function joinSpace(
   scope: SpaceScope,
-  templates: ManagerSettings,
+  settingsTemplate: ManagerSettings,
   onDisconnect?: () => void,
 ): Promise<JoinedSpace> {
   const { space, servers, log } = scope;
-  const settings = settingsFor(space, templates);
+  const settings = settingsFor(space, settingsTemplate);
   const { instanceId, runsAgents } = claimInstance(scope, settings);
   const instance = await joinWithoutKeys(scope, "supervisor", {
     instanceId,
@@ -72,13 +74,14 @@ export async function joinSpace(
   return { settings, runsAgents, instance, rail, services };
 }
 
-export function settingsFor(space: string, templates: ManagerSettings): ManagerSettings {
+/** Fills in the placeholders `{space}` and `{port}`, and makes the paths absolute. */
+export function settingsFor(space: string, settingsTemplate: ManagerSettings): ManagerSettings {
   const fill = (template: string): string => template.replaceAll("{space}", space);
-  const workspace = resolve(fill(templates.workspace));
-  const personas = resolve(workspace, fill(templates.personas));
-  const port = FIRST_EXCHANGE_PORT + templates.spaces.indexOf(space);
-  const exchange = fill(templates.exchange).replace("{port}", String(port));
-  return { ...templates, workspace, personas, data: resolve(fill(templates.data)), exchange };
+  const workspace = resolve(fill(settingsTemplate.workspace));
+  const personas = resolve(workspace, fill(settingsTemplate.personas));
+  const port = FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);
+  const exchange = fill(settingsTemplate.exchange).replace("{port}", String(port));
+  return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };
 }
 
 function railOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): Rail {

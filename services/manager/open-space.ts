@@ -1,9 +1,9 @@
 /**
- * Opens one space for the manager.
+ * Starts the manager for one space: connects, recovers its agents, and serves the `manager` endpoint.
  *
  * Invariants
- * 1. The instance id is stored with the agents' records, and a file lock admits one process to both. A lease is not
- *    used, because losing the broker must not cost a manager its agents.
+ * 1. The instance id is stored with the agents' records, and a file lock lets only one process use the id and the
+ *    records. A lease is not used, because it would expire during a broker outage, when the agents must keep running.
  * 2. Agents are stopped only when the process shuts down. If the space is merely reopened, they are adopted again.
  */
 import { randomBytes } from "node:crypto";
@@ -40,15 +40,18 @@ import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/c
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
-/** `shutdown` aborts when the process starts to drain. `scope.signal` does so only after the space has stopped. */
+/**
+ * `settingsTemplate` is shared by all spaces, and still has placeholders such as `{space}`. `shutdown` aborts when the
+ * process starts to drain, whereas `scope.signal` aborts only after the space has stopped.
+ */
 export async function openSpace(
   scope: SpaceScope,
-  templates: ManagerSettings,
+  settingsTemplate: ManagerSettings,
   telemetry: Telemetry,
   shutdown: AbortSignal,
 ): Promise<OpenedSpace> {
   const onDisconnect: (() => void)[] = [];
-  const joined = await joinSpace(scope, templates, () => onDisconnect.forEach((listener) => listener()));
+  const joined = await joinSpace(scope, settingsTemplate, () => onDisconnect.forEach((listener) => listener()));
   const { settings, runsAgents, instance, rail, services } = joined;
   const routing: RoutingContext = {
     ...services,
@@ -72,6 +75,7 @@ export async function openSpace(
       ...transferHandlers(routing, buckets, callOn(rail)),
       ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(rail)) }),
     },
+    // Each lane has its own concurrency limit, so clients cannot block requests from other managers.
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,
   });
@@ -81,6 +85,7 @@ export async function openSpace(
     space: scope.space,
     plane: Plane.Manager,
     random: randomBytes,
+    // In a reply to a liveness probe, `bound` means that the service is working, and `unbound` that it is not.
     verdict: () => Promise.resolve(instance.store.isUp() ? "bound" : "unbound"),
     onDropped: (reason) => scope.log.debug("Dropped a liveness probe", { reason }),
   });

@@ -1,5 +1,5 @@
 /**
- * The retirement-only manager (§13.1): ends the agents of a stopped manager for good, and exits.
+ * The retirement-only manager (§13.1): retires the agents of a stopped manager, and exits.
  *
  * Invariant: it takes the data directory's lock before it connects, and never registers, serves or starts an agent.
  */
@@ -42,9 +42,9 @@ export function retireAndExit({ values, end }: Context<ManagerSettings>): (scope
   };
 }
 
-async function retireSpace(scope: SpaceScope, templates: ManagerSettings): Promise<void> {
-  const { settings, services } = await joinSpace(scope, templates);
-  // Children on other managers end at their next identity check.
+async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings): Promise<void> {
+  const { settings, services } = await joinSpace(scope, settingsTemplate);
+  // Children on other managers are not despawned here. Those managers remove them at their next identity check.
   const context = hostContext(settings, {
     ...services,
     telemetry: NO_TELEMETRY,

@@ -38,7 +38,7 @@ export type SharedState = {
   readonly managers: () => Promise<string[]>;
   /** Returns `undefined` for a manager of the space itself. */
   readonly remote: (instanceId: string) => Promise<AuthorityRow | undefined>;
-  /** Includes those that were removed. */
+  /** All remote managers, including removed ones. */
   readonly remotes: () => Promise<AuthorityRow[]>;
   readonly epochOf: (caller: Caller) => Promise<number>;
   /** False if a managed agent started the run, or the run has been retired. */
@@ -105,7 +105,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
   };
 }
 
-/** Lists the rows that match `schema`. None is ever deleted, so each call reads only those that have changed. */
+/** Lists the rows that match `schema`. Such rows are never deleted, so each call reads only the changed ones. */
 function rowLister<T>(
   store: NatsConnection,
   bucket: string,

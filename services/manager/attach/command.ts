@@ -1,4 +1,6 @@
-/** The handler of `attach`. It allows the agent's owner with the capability `approve`, and admins. */
+/**
+ * The handler of `attach`. The caller must be an admin, or share the agent's owner and have the capability `approve`.
+ */
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
@@ -17,7 +19,7 @@ export function attachHandlers(context: RoutingContext): HandlerTable {
         userKey,
         holder: { id: from, lifecycleUid: caller.uid },
       });
-      // Narrowing a grant closes the sessions that exist by then. This catches one that was still opening.
+      // Narrowing a grant closes the sessions that exist by then. Check again, in case this one was still opening.
       await assertMayAttach(context, caller, info.owner);
       return answer;
     },

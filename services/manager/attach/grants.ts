@@ -1,6 +1,6 @@
 /**
- * Signs the single-use grants that authorise attach sessions, and asks the auth service to open and close those
- * sessions. The signing key never leaves this process.
+ * Signs session grants: single-use documents that each authorise one attach session, unrelated to an actor's grant.
+ * Also asks the auth service to open and close those sessions. The signing key never leaves this process.
  */
 import { randomBytes } from "node:crypto";
 import pLimit from "p-limit";
@@ -41,7 +41,7 @@ export function sessionGrants(context: RoutingContext, call: Call, servingUid: s
   const request = async (command: string, args: object): Promise<unknown> =>
     (await call(EndpointName.Auth, command, args)).data;
   let signer: { readonly key: SigningKey; readonly anchor: Anchor } | undefined;
-  // Concurrent requests would each register a key.
+  // Sign one grant at a time, or concurrent requests would each register a new signing key.
   const serially = pLimit(1);
   return {
     sign: (holder, executor = context.executor) =>
@@ -60,7 +60,7 @@ export function sessionGrants(context: RoutingContext, call: Call, servingUid: s
       try {
         return { ...SessionOpenAnswer.parse(await request("session-open", args)), servingUid };
       } catch (thrown) {
-        // The operator may have revoked the key.
+        // The operator may have revoked the signing key, so register a new one next time.
         if (refusalReason(thrown) !== undefined) signer = undefined;
         throw thrown;
       }

@@ -45,7 +45,7 @@ function adjust(agent: Agent, all: readonly PoolInfo[], activity: WeakMap<Agent,
   const endpoints = workedEndpoints(persona.capabilities);
   const pools = all.filter(({ endpoint }) => endpoints.includes(endpoint));
   const isNeeded = pools.some(({ depth }) => depth > 0) || restart !== undefined;
-  // Quick items come and go between two polls, and only this count shows them.
+  // An item that is queued and finished between two polls never shows in `depth`, but it raises this count.
   const deliveries = pools.reduce((sum, pool) => sum + pool.deliveries, 0);
   const [last, now] = [activity.get(agent), performance.now()];
   const isIdle = !isNeeded && agent.readyRunner !== undefined && last?.deliveries === deliveries;

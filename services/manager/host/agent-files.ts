@@ -1,7 +1,7 @@
 /**
  * The manager's data directory.
  *
- * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using it
+ * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using the directory
  * - `agents/ID/agent.json`: an agent's record, next to its runner's files
  * - `ended.json`: the most recently ended agents
  * - `transcripts/`: transcripts that were transferred here

@@ -24,11 +24,11 @@ export type HostedAgents = {
   readonly exclusively: <T>(task: () => Promise<T>) => Promise<T>;
   /** Marks launches as settled once their goals have a result. */
   readonly settleLaunches: () => Promise<void>;
-  /** Call after `closing` has aborted. Either way the agents keep their identities, for the next start. */
+  /** Call after `closing` has aborted. Even stopped agents keep their identities, for the manager's next start. */
   readonly close: (processes: "stop" | "keep") => Promise<void>;
 };
 
-/** The broker may already be gone at shutdown. */
+/** How long shutdown waits to update an agent's name row, since the broker may already be gone. */
 const SHUTDOWN_WRITE_MS = 1000;
 const MAX_NAME_LENGTH = 64;
 

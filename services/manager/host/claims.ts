@@ -21,10 +21,10 @@ import type { AgentRecord } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 
 type Context = Pick<HostContext, "state" | "executor">;
-type Holder = Pick<AgentRecord, "owner" | "name" | "agentId">;
-type Claim = Holder & Pick<AgentRecord, "goal" | "secretDigest">;
+type NameHolder = Pick<AgentRecord, "owner" | "name" | "agentId">;
+type Claim = NameHolder & Pick<AgentRecord, "goal" | "secretDigest">;
 
-/** Short, because it is part of a socket's path. */
+/** Derives an agent's id from its spawn goal. The id is short because it is part of a socket's path. */
 export const agentIdOf = (goal: SpawnGoal): string => digestHex(canonicalDigest(launchKey(goal))).slice(0, 24);
 
 /** Returns the launch's phase, or `undefined` if another manager has claimed it. */
@@ -74,7 +74,7 @@ export async function reclaimName(context: Context, claim: Claim, uid: string): 
 /** Applies, in order, those of `changes` that the row's state allows. */
 export async function advanceName(
   { state, executor }: Context,
-  holder: Holder,
+  holder: NameHolder,
   ...changes: NameChange[]
 ): Promise<void> {
   const isHeld = (row: NameRow): boolean => row.agentId === holder.agentId && row.manager === executor.instanceId;
@@ -85,7 +85,7 @@ export async function advanceName(
   }
 }
 
-/** Revokes the holder of a name and frees it, without access to the agent's record or process. */
+/** Retires the agent that holds a name and frees the name, without access to the agent's record or process. */
 export async function abandonName(
   { state, identities }: Pick<HostContext, "state" | "identities">,
   held: NameRow,

@@ -49,7 +49,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
   readonly homes?: string | undefined;
 };
 
-/** What comes from the rest of the space. */
+/** The dependencies that the store and the other daemons provide. */
 export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "despawnChildren">;
 
 export function hostContext(

@@ -22,6 +22,7 @@ export async function planSpawn(
   if (args.resume !== undefined) transcripts.read(owner, args.resume);
   const loaded = await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);
+  // A persona file may name any directory, but a persona that a client defined must stay inside the workspace.
   const cwd = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
   const { preset } = checkLaunch(persona, cwd);
   return {

@@ -59,7 +59,10 @@ export async function supervise(agent: Agent): Promise<void> {
   }
 }
 
-/** Ends an agent that could not start. One that has worked before keeps its inbox and conversation, and is retried. */
+/**
+ * Ends a new agent that could not start. Rethrows, so that the start is retried, if the error is temporary or the agent
+ * has worked before and so has an inbox and a conversation to keep.
+ */
 function failIfNew(agent: Agent, error: CotalError): void {
   if (agent.record.hasBeenReady || isUnreachable(error) || error.details.some(({ kind }) => kind === RETRY_AFTER))
     throw error;
@@ -76,6 +79,7 @@ async function run(agent: Agent): Promise<void> {
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
   await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
+  // At most one change applies: `launching` on the first start, or `relaunching` after the manager was shut down.
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
     phase: "launching",

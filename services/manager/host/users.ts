@@ -36,7 +36,7 @@ export function agentUsers(homes: string): AgentUsers {
       "run its container as root, or unset COTAL_MANAGER_HOMES",
     );
   }
-  // A program in a pseudo-terminal would inherit the supplementary groups.
+  // Drop root's supplementary groups, which a program in a pseudo-terminal would inherit.
   process.setgroups?.([]);
   mkdirSync(homes, { recursive: true, mode: ENTER_ONLY });
   return {

@@ -16,7 +16,7 @@ type Git = (cwd: string, ...args: string[]) => Promise<string>;
 
 const NOBODY = { uid: 65_534, gid: 65_534 };
 
-/** Concurrent `git worktree` commands can read each other's incomplete files. */
+/** `git worktree` commands run one at a time, because concurrent ones can read each other's incomplete files. */
 const serially = pLimit(1);
 
 /** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */

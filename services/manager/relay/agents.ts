@@ -2,10 +2,10 @@
  * Claims names and obtains identities for a remote manager, which is not trusted (§13.1).
  *
  * Invariants
- * 1. It reaches only its owner's names, and changes only those that are free or its own.
+ * 1. A remote manager can read only its owner's agent names, and change only those that are free or its own.
  * 2. It can claim names only during a spawn that a manager of the space has assigned to it. That spawn's caller
  *    becomes the agent's parent, and each spawn enrols one agent.
- * 3. An identity is revoked before its name is given up, so removing the manager finds all of its agents.
+ * 3. An agent is retired before its name is released, so removing the manager finds all of its agents by their names.
  */
 import { isDeepStrictEqual } from "node:util";
 import { AgentRef, type EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
@@ -104,14 +104,15 @@ async function writeName(context: RelayContext, { name, expected, next }: RelayA
   const held = expected?.state === "released" ? null : expected;
   const isOwn =
     next.owner === owner && next.name === name && [next, held ?? next].every(({ manager }) => manager === instanceId);
-  if (!isOwn || !(await mayFollow(context, held, next))) throw forbidden(`change the name ${name}`);
+  if (!isOwn || !(await isAllowedChange(context, held, next))) throw forbidden(`change the name ${name}`);
   if (held !== null && (next.state === "released" || next.secretDigest !== held.secretDigest)) {
     await context.identities.retire({ owner, actor: name, secretDigest: held.secretDigest });
   }
   return isDeepStrictEqual(await row.update((current) => (isExpected(current) ? next : undefined)), next);
 }
 
-async function mayFollow(context: RelayContext, held: HeldName | null, next: NameRow): Promise<boolean> {
+/** Whether the name row may change from `held` (`null` if the name is free) to `next`. */
+async function isAllowedChange(context: RelayContext, held: HeldName | null, next: NameRow): Promise<boolean> {
   if (next.state === "released") return held !== null;
   if (!AgentRef.shape.secretDigest.safeParse(next.secretDigest).success) return false;
   const hasSpawn =
@@ -121,7 +122,7 @@ async function mayFollow(context: RelayContext, held: HeldName | null, next: Nam
     next.state !== "claimed" &&
     (held === null || held.state === "claimed" || held.lifecycleUid !== next.lifecycleUid)
   ) {
-    // Other managers use this UID to recognise the agent and its children.
+    // Verify a newly claimed UID, because other managers use it to recognise the agent and its children.
     const { uid } = await context.identities.resume({
       owner: next.owner,
       actor: next.name,

@@ -61,6 +61,7 @@ function run<N extends RelayOperation>(api: RelayApi, operation: N, args: unknow
   return api[operation](parsed.data as RelayArgs<N>);
 }
 
+/** Returns the pools that the remote manager's agents may work on. */
 async function workedPools({ state, remote }: RelayContext, pools: readonly PoolInfo[]): Promise<PoolInfo[]> {
   const agents = (await state.heldNames()).flatMap((row) =>
     row.manager === remote.instanceId && "lifecycleUid" in row
@@ -71,7 +72,7 @@ async function workedPools({ state, remote }: RelayContext, pools: readonly Pool
   return pools.filter(({ endpoint }) => endpoints.includes(endpoint));
 }
 
-/** Tokens are derived from the manager's id, so it cannot reach another manager's approvals. */
+/** Checkpoint tokens are derived from the remote manager's id, so it cannot reach another manager's approvals. */
 function approvalRelay({ remote: { instanceId, owner } }: RelayContext, checkpoints: Checkpoints) {
   const own = (token: string): string => checkpointToken(instanceId, token);
   return {
@@ -89,6 +90,7 @@ function sessionRelay({ remote, epoch }: RelayContext, sessions: SessionGrants) 
   const { instanceId, owner, family } = remote;
   return {
     signSession: async (holder) => {
+      // Only a person's own remote manager may run `many` agents. An environment's manager runs one.
       if (AUTHORITIES[family].agents !== "many") {
         throw notExecuted(
           ErrorCode.Unimplemented,

@@ -1,4 +1,6 @@
-/** Runs agents on a remote manager. It uses the same code as the space's managers, with `relay` in place of the store. */
+/**
+ * Runs agents on a remote manager. It uses the same code as the space's managers, with `relay` in place of the store.
+ */
 import { randomBytes } from "node:crypto";
 import { EventEmitter, setMaxListeners } from "node:events";
 import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
@@ -44,8 +46,8 @@ export type Hosting = {
   readonly close: HostedAgents["close"];
 };
 
-/** One of these precedes every start of an agent's process. */
-const STARTS: readonly RelayOperation[] = ["enrol", "takeOver"];
+/** These operations precede the start of an agent's process, so a degraded manager refuses them. */
+const START_OPERATIONS: readonly RelayOperation[] = ["enrol", "takeOver"];
 
 export function relayOn(
   { nc, inboxPrefix }: Connection,
@@ -90,7 +92,8 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
   };
   use(first, registration);
   const relay: Relay = async (operation, args) => {
-    if (current.connection.isUp() && !(problem() && STARTS.includes(operation))) return current.relay(operation, args);
+    if (current.connection.isUp() && !(problem() && START_OPERATIONS.includes(operation)))
+      return current.relay(operation, args);
     throw notExecuted(ErrorCode.Unavailable, "the manager is degraded", "see cotal manager list");
   };
   const context = hostContext(settings, {

@@ -16,7 +16,7 @@ import type { Registration, RegistrationStep } from "../../../shared/protocol/re
 import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
 import { renewalInterval } from "../../../shared/trust/lifetimes.ts";
 
-/** Sends one step to the auth service, with the proof that the manager's family needs. */
+/** Sends one step to the auth service, with the credentials that this kind of manager needs. */
 export type Register = (step: RegistrationStep) => Promise<Registration>;
 
 export type LinkOptions = {
@@ -98,10 +98,11 @@ export class Link {
       name: instanceId,
       inboxPrefix: inboxPrefix(instanceId, key.publicKey),
       authenticator: { jwt: () => current().sentinel ?? "", sign: key.sign },
-      // Once it gives up, `maintain` opens another.
+      // After these attempts the connection closes, and `maintain` opens another.
       reconnect: { kind: "bounded", attempts: 3 },
       pingMs: PING_MS,
       onStatus: (status) => {
+        // A routine credential expiry is followed by a reconnect, so it does not make the manager degraded.
         if (this.#connection !== undefined && !(status.type === "down" && status.expired)) this.#report();
       },
     });

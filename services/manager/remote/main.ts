@@ -1,6 +1,6 @@
 /**
- * The process that `cotal manager` starts. Its argument is its settings as JSON. The command registers for it, so it
- * never receives a sign-in token or the operator's credential.
+ * The process that `cotal manager` starts. Its argument is its settings as JSON. The command registers on this
+ * process's behalf, so this process never receives a sign-in token or the operator's credential.
  */
 import { once } from "node:events";
 import { createLog } from "../../../shared/daemon/log.ts";
@@ -11,7 +11,7 @@ import { type ManagerMessage, type RegisterReply, sendable } from "./messages.ts
 
 const stopping = new AbortController();
 process.on("SIGTERM", () => stopping.abort());
-// The command was killed. The next one adopts the agents.
+// The command was killed. Leave the agents running, for the next `cotal manager` to adopt.
 process.on("disconnect", () => stopping.abort("keep"));
 
 /** A failure means that the command has exited, which `disconnect` reports. */

@@ -51,7 +51,8 @@ export async function actsForAgent(
   const row = await state.name(principal.owner, principal.actor).read();
   if (row === undefined || row.state === "released") return false;
   if (row.state !== "claimed" && row.lifecycleUid === uid) return true;
-  // A remote manager can leave its agent's UID out of the row, or claim a person's name. The auth service knows which.
+  // The row does not name this UID. A remote manager may have left its agent's UID out, or claimed a person's name, so
+  // ask the auth service whether the row's secret belongs to the caller.
   try {
     return (await identities.resume({ ...principal, secretDigest: row.secretDigest })).uid === uid;
   } catch (thrown) {

@@ -12,7 +12,7 @@ import {
 } from "../../../shared/protocol/remote/authority-contract.ts";
 
 export type Authorities = {
-  /** Throws unless this process of the manager may act now. */
+  /** Throws unless the remote manager with this instance id and epoch may act now. */
   readonly check: (args: CheckArgs) => Promise<AuthorityRow>;
   readonly revoke: (instanceId: string) => Promise<unknown>;
 };

@@ -88,7 +88,7 @@ export function createFleet(
   };
 }
 
-/** The listing is incomplete without an answer from each of `required`. */
+/** Returns the managers to ask. The result is incomplete without an answer from each of `required`. */
 async function selectManagers(
   state: SharedState,
   self: string,
@@ -99,6 +99,7 @@ async function selectManagers(
   const [registered, names, remotes] = await Promise.all([state.managers(), state.heldNames(), state.remotes()]);
   const isAsked = (remote: AuthorityRow): boolean => {
     const { agents } = AUTHORITIES[remote.family];
+    // An environment's manager runs one agent, and only when a spawn names it, so it is asked only to list that agent.
     const isRelevant = agents === "many" || (agents === "one" && operation === "list");
     return isRelevant && [remote.owner, ALL_OWNERS].includes(owner) && isInForce(remote, Date.now());
   };
@@ -108,7 +109,7 @@ async function selectManagers(
   return { managers: [...all].filter((manager) => !skipped.has(manager)), required };
 }
 
-/** Later requests are routed and authorised by the manager and owner that a result names. */
+/** Whether a result names no other manager or owner. Later requests are routed and authorised by those fields. */
 function describesOnly(remote: AuthorityRow, result: unknown): boolean {
   if (typeof result !== "object" || result === null) return true;
   const { instanceId: id } = remote;

@@ -110,7 +110,7 @@ async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: numb
   return result;
 }
 
-/** A remote manager cannot claim a goal. The claim made for it here is its proof of who asked for the agent. */
+/** A remote manager cannot claim a goal, so claim the goal for it. The claim proves who requested the agent. */
 async function launchRemotely(
   { state, fleet }: RoutingContext,
   remote: AuthorityRow,
@@ -145,7 +145,7 @@ async function chooseManager(context: RoutingContext, goal: SpawnGoal, acceptedA
   if (best !== undefined) return best.manager;
   const errors = failures.map(({ error }) => error).filter((error) => !isNoExecution(error));
   if (answers.length === 0 && errors.length === 0) refuseExecution();
-  // A manager that is only slow is asked again.
+  // A manager that timed out may only be slow, so throw its transient error to make `poll` ask again.
   const isEarly = Date.now() < acceptedAt + REMOTE_SILENCE_MS;
   for (const { manager, error } of failures) {
     const isTimeout = isTransient(error) && error.outcome === Outcome.Unknown;
@@ -177,6 +177,7 @@ export async function turn(
   const { caller, from, signal, traceparent } = action;
   const deadline = action.acceptedAt + timeoutMs;
   const turnId = digestHex(canonicalDigest([caller.uid, action.goalId, action.seq]));
+  // Once the agent is found, pin its UID, so that a retry cannot reach a successor with the same name.
   let pinned = ref;
   const find = async (): Promise<Found> => {
     const found = await locate(context, caller, pinned);

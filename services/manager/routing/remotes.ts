@@ -25,10 +25,12 @@ async function findRemote(context: RoutingContext, owner: string, wanted: string
   throw badRequest(`${matches.length} managers are named ${wanted}`, "use an id from cotal manager list");
 }
 
-/** Returns the instance id for the `on` argument of a spawn. */
+/** Returns the instance id for a spawn's `on` argument: a remote manager's name, or any manager's id. */
 export async function resolveManager(context: RoutingContext, owner: string, on: string): Promise<string> {
   const remote = await findRemote(context, owner, on);
   if (remote?.owner === owner) return remote.instanceId;
+  // The space's own managers have no name and no authority row, and any owner may choose one by its instance id, which
+  // has the form of a lifecycle UID. An id that has a row here is another owner's remote manager, or a removed one.
   if (LIFECYCLE_UID.test(on) && (await context.state.remote(on)) === undefined) return on;
   throw noManagerError(on);
 }
@@ -48,13 +50,14 @@ export async function removeRemote(context: RoutingContext, caller: Caller, want
   const instanceId = (await findRemote(context, caller.principal.owner, wanted))?.instanceId;
   if (instanceId === undefined) throw noManagerError(wanted);
   const names = (await context.state.heldNames()).filter(({ manager }) => manager === instanceId);
+  // Revoke the manager's authority, then retire its agents: `abandonName` retires one and frees its name.
   await context.authorities.revoke(instanceId);
   await Promise.all(names.map((row) => abandonName(context, row)));
   context.log.info("Removed a remote manager", { instanceId, by: dotForm(caller.principal) });
   return { instanceId, agents: names.map(({ name }) => name) };
 }
 
-/** Revokes the agents of managers that have expired or been revoked. This also finishes an interrupted removal. */
+/** Retires the agents of remote managers that have expired or been removed. This finishes an interrupted removal. */
 export async function retireStrandedAgents(context: RoutingContext): Promise<void> {
   const ended = (await context.state.remotes()).filter((remote) => !isInForce(remote, Date.now()));
   if (ended.length === 0) return;

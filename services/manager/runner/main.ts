@@ -1,6 +1,6 @@
 /**
  * The runner: a detached process that runs one agent program and exits with it. Its argument is the agent's directory,
- * and its launch arrives on standard input, which keeps API keys off the disk.
+ * and its settings (`RunnerInput`) arrive on standard input, which keeps API keys off the disk.
  */
 import { text } from "node:stream/consumers";
 import { deferred } from "../../../shared/async/deferred.ts";

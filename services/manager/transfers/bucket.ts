@@ -13,13 +13,14 @@ import { type Writer, createWriter } from "../../../shared/broker/storage/write.
 /** Bounds the reads that an upload of tiny chunks can cause. */
 const MAX_CHUNKS = 4096;
 
+/** An upload is named by `hex`, its transcript's digest. It is committed once its metadata message is stored. */
 export type Bucket = {
   readonly isCommitted: (hex: string) => Promise<boolean>;
   /** Returns `undefined` if the last chunk's headers are malformed. */
   readonly position: (hex: string) => Promise<UploadPosition | undefined>;
   /** Returns `undefined` if the upload is too large. */
   readonly read: (hex: string) => Promise<Buffer | undefined>;
-  /** Removes the commit first, so that a crash in between leaves an ordinary unfinished upload. */
+  /** Removes the metadata first, so that a crash in between leaves an ordinary unfinished upload. */
   readonly remove: (hex: string) => Promise<void>;
   readonly removeIdleSince: (timeMs: number) => Promise<void>;
 };

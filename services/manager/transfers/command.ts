@@ -1,4 +1,4 @@
-/** The handler of `transcript-receive`, and the removal of abandoned uploads. Both connect per bucket. */
+/** The handler of `transcript-receive`, and the removal of abandoned uploads. Each bucket gets its own connection. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";

@@ -2,7 +2,7 @@
  * Moves a committed upload from its bucket to the manager that it is for, which may be remote (§8).
  *
  * Invariants
- * 1. It keeps no state, so after a crash any manager can continue.
+ * 1. This code keeps no state, so after a crash any manager can continue.
  * 2. An upload is removed only once it is staged or known to be damaged.
  */
 import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
@@ -15,7 +15,7 @@ import {
 import type { HostArgs } from "../host-api.ts";
 import type { Bucket } from "./bucket.ts";
 
-/** Sends a piece to the receiving manager, or without one only asks. Returns whether it has the whole transcript. */
+/** Sends `piece`, if given, to the receiving manager. Returns whether that manager has the whole transcript. */
 export type Stage = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
 
 export async function receiveTranscript(bucket: Bucket, hex: string, stage: Stage): Promise<ReceiveAnswer> {

@@ -2,7 +2,7 @@
  * The manager's side of a runner: starts or adopts the process, and controls it.
  *
  * Invariants
- * 1. A runner does nothing until it has read its launch, which is sent only after its process identity is on disk.
+ * 1. A runner does nothing until it has read its `Launch`, which is sent only after its process identity is on disk.
  *    So a crash of the manager never leaves a runner that the next manager cannot find.
  * 2. `exited` resolves only after the runner is gone and the agent program's process group has been killed.
  */

@@ -60,6 +60,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   });
   const standing = preset.passes?.includes("instructions") === true ? "" : `${standingInstructions(launch)}\n\n`;
   const instructions = standing + readHistory(context.dir, launch.fresh);
+  // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
   const instructed = createHash("sha256")
     .update(sessionId + instructions)
     .digest("hex");

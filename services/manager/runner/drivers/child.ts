@@ -12,7 +12,7 @@ export type Child = ChildProcessWithoutNullStreams;
 export type Exit = number | string;
 
 const GRACE_MS = 2000;
-/** A grandchild may keep the pipes open after the program has exited. */
+/** How long to wait for output after the program has exited. A grandchild may keep the pipes open indefinitely. */
 const LAST_OUTPUT_MS = 100;
 const QUOTED_OUTPUT_LENGTH = 400;
 

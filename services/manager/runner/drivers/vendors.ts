@@ -1,9 +1,10 @@
 /** Reads what ACP leaves to each vendor: the cause of an error, token counts, and which tool wants permission. */
 import type { ConditionCode } from "./driver.ts";
 
+/** ACP's JSON-RPC error code for a missing sign-in. */
 const AUTH_REQUIRED = -32000;
 
-/** Agents pass on their provider's HTTP status or error text, so text is all there is to match. The first row wins. */
+/** Each row matches the HTTP status or error text that an agent passes on from its provider. The first match wins. */
 const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ["auth", /^40[13]$/, /api[ _-]?key|unauthori[sz]ed|unauthenticated|authentication/i],
   ["billing", /^402$/, /insufficient[ _](?:quota|balance|credits)|credit balance/i],

@@ -8,7 +8,7 @@ import { standingInstructions } from "../turns/prompts.ts";
 import { type ToolHost, toolAgent } from "./tool-agent.ts";
 
 export type ToolSocket = {
-  /** Tools can be listed earlier, because agents do that while they start. Calls wait for this. */
+  /** Tool calls wait for `start`. Listing tools works before it, because agents list them while they start. */
   readonly start: (host: ToolHost) => void;
   readonly names: () => readonly string[];
 };

@@ -1,4 +1,6 @@
-/** Adapts the common MCP tools to a managed agent: reads obey `acceptFrom`, and sends are linked to the current turn. */
+/**
+ * Adapts the common MCP tools to a managed agent: reads obey `acceptFrom`, and sends are linked to the current turn.
+ */
 import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/async/wait.ts";
 import { type MessageOptions, extractMentions } from "../../../../shared/client/publish/compose.ts";
@@ -89,7 +91,7 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   const turn = host.turn();
   if (turn === undefined) return send(options);
   const { request } = turn;
-  // Models copy the request's id into `replyTo`, which would make the peer take the question for a reply.
+  // Models copy the request's id into `replyTo`. Remove it, or the peer would mistake the question for a reply.
   const { replyTo, ...withoutReplyTo } = options;
   const recorded = send({ ...(replyTo === request?.id ? withoutReplyTo : options), contextId: turn.key }).then(
     (sent) => {

@@ -13,8 +13,8 @@ import type { TurnContext } from "./turn.ts";
 /** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
 const MAX_QUIET_POSTS = 30;
 const MAX_POSTS = 120;
-/** Live channels have no backpressure, so mentions need a limit too. */
-const MAX_QUEUED = 500;
+/** Limits queued mentions, because live channels have no backpressure. */
+const MAX_MENTIONS = 500;
 const OVERFLOW_DELAY_MS = 30_000;
 /** A refused role request is first offered again, because another holder of the role may accept its sender. */
 const ROLE_OFFERS = 4;
@@ -55,9 +55,9 @@ export function admit(context: TurnContext, item: InboxItem): void {
   const lines = [...messageLines(item, context.session.me.principal.owner)];
   const input: Input = { key, from: item.from.id, lines, ...classify(context, item) };
   if (item.kind === "chat") {
-    const alike = queue.all().filter(({ kind }) => kind === input.kind);
-    if (input.kind === "quiet-post" && alike.length >= MAX_QUIET_POSTS) queue.finish(alike.slice(0, 1));
-    else if (alike.length >= (input.kind === "post" ? MAX_POSTS : MAX_QUEUED)) return item.nak(OVERFLOW_DELAY_MS);
+    const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
+    if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));
+    else if (sameKind.length >= (input.kind === "post" ? MAX_POSTS : MAX_MENTIONS)) return item.nak(OVERFLOW_DELAY_MS);
   }
   queue.add(input, item);
 }

@@ -16,21 +16,21 @@ const CONNECT_MS = 5000;
 
 /** Best effort: retirement goes ahead even if a sender cannot be told. Role requests stay for other holders. */
 export async function refuseUnread(session: Session, { state, save }: Store): Promise<void> {
-  const told = new Set(state.handled);
+  const notified = new Set(state.handled);
   const sends: Promise<void>[] = [];
-  const tell = (key: string, request: Request | undefined): void => {
-    if (request !== undefined && !told.has(key))
+  const notifySender = (key: string, request: Request | undefined): void => {
+    if (request !== undefined && !notified.has(key))
       sends.push(sendRefusal(session, request, "it was retired").catch(ignore));
-    told.add(key);
+    notified.add(key);
   };
-  for (const { key, request } of state.unread.splice(0)) tell(key, request);
+  for (const { key, request } of state.unread.splice(0)) notifySender(key, request);
   let isSilent = false;
   const stopReading = readInbox(
     session,
     (item) => {
       if (item.kind === "ask") return item.nak(0);
       isSilent = false;
-      tell(keyOf(item), requestOf(item, session.me));
+      notifySender(keyOf(item), requestOf(item, session.me));
       item.ack();
     },
     ignore,
@@ -41,7 +41,7 @@ export async function refuseUnread(session: Session, { state, save }: Store): Pr
   }
   stopReading();
   await Promise.all(sends);
-  state.handled = [...told];
+  state.handled = [...notified];
   save();
 }
 

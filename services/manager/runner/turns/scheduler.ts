@@ -119,7 +119,7 @@ export class Scheduler {
 
   #updateRole(isIdle: boolean): void {
     const { session, queue, transcript } = this.#context;
-    // A session that holds a role request fetches no other, and pausing would return that one.
+    // Keep listening while a role request is queued: pausing would give it back, and the session fetches no other.
     const wanted = isIdle || queue.all().some(({ kind }) => kind === "role-request");
     if (session.me.role === undefined || wanted === this.#fetchesRole) return;
     this.#fetchesRole = wanted;

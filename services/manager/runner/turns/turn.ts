@@ -68,6 +68,7 @@ export class Turn {
   /** Returns the error if the inputs are to be tried again. */
   async run(): Promise<TurnError | undefined> {
     const { queue, stopping } = this.#context;
+    // With several inputs, any could cause a failure. Recording 0 counts against none, but has each retried alone.
     const failures = this.inputs.length === 1 ? (this.#earlierFailures ?? 0) + 1 : 0;
     if (failures > MAX_FAILURES) return this.setAside("failed", `its turn failed or crashed ${MAX_FAILURES} times`);
     for (const input of this.inputs) queue.setFailures(input, failures);
@@ -98,7 +99,7 @@ export class Turn {
     this.#timer = setTimeout(() => void this.#abandon(), this.#context.timings.cancelMs);
   }
 
-  /** Stops counting this turn against its inputs. */
+  /** Restores the inputs' failure counts, for a turn that ended through no fault of theirs. */
   excuse(): void {
     for (const input of this.inputs) {
       this.#context.queue.setFailures(input, input.key === this.key ? this.#earlierFailures : undefined);
