@@ -152,6 +152,7 @@ function tlsTelemetry({ log, metrics }: Context<AuthValues>): (space: string) =>
   });
   return (space) => (event) => {
     switch (event.kind) {
+      // Reports when the certificate in use expires.
       case "ends": {
         const remainingMs = event.at - Date.now();
         expiry.set({ space }, event.at / 1000);

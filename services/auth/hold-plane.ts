@@ -1,6 +1,7 @@
 /**
  * Enters this process in the election of a space's authority plane (`plane/claim.ts`). The winner holds the "claim", a
- * KV row. While it does, it serves the `auth` endpoint, cleans up expired rows and finishes interrupted retirements.
+ * KV row. While it holds that row, it serves the `auth` endpoint, cleans up expired rows and finishes interrupted
+ * retirements.
  *
  * Invariants
  * 1. Ledger scans run on two dedicated connections, the scanners, which are usable only while the claim is held.
@@ -97,7 +98,7 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
     ledger,
     isConnected: store.isUp,
     connectionLiveness: (tuple) => connectionLiveness(store, tuple),
-    // Runs before the claim is written, because it stores the scanners' connection IDs. `begin` runs if we win.
+    // Runs before the claim is written, because the claim stores the scanners' connection IDs. `begin` runs if we win.
     openConnections: async () => {
       const opened = await openScanners({
         space,

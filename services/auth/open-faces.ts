@@ -57,7 +57,7 @@ export type FaceSettings = {
   readonly operatorFace: OperatorFace;
   readonly publicFace: PublicFace | undefined;
   readonly clientServers: readonly string[] | undefined;
-  /** Limits unauthenticated requests per address and face. */
+  /** Limits failed unauthenticated requests per address and face. */
   readonly probes: Rate;
   /** Maximum concurrent exchanges per face. */
   readonly exchanges: number;

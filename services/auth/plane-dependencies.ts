@@ -98,7 +98,7 @@ export function createPlaneDeps(source: PlaneSource): PlaneDeps {
     localManager,
     developer: source.developer,
     frontAccount: keys.file.front,
-    // Lifecycle heads record who activated them under this name. Here that is the auth service itself.
+    // A lifecycle's head records its activator as `managerInstance`. Here that is the auth service, not a manager.
     managerInstance: keys.uid,
     makeDurables: (principal, uid, role) => ensureLifecycleDurables(store.nc, writer, { space, principal, uid, role }),
     makeQueue: (role) => ensureRoleQueue(store.nc, writer, space, role),

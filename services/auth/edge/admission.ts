@@ -124,6 +124,7 @@ async function admit(
     if (error instanceof CotalError && error.code === ErrorCode.AlreadyExists) return deny(denials.replayed, who);
     throw error;
   }
+  // `stamp` is the ledger state that the check read, which `recheck` compares with the current one.
   return { kind: "allow", userJwt: minted, principal: who, recheck: () => options.authority.recheck(checked.stamp) };
 }
 
@@ -136,7 +137,10 @@ function inboxNonce(name: string | undefined, { lifecycleUid }: BearerAct): stri
 
 type MintInput = { readonly act: BearerAct; readonly nonce: string; readonly iat: number; readonly expires: number };
 
-/** Leaves out the commands of services if they do not fit, so that another owner cannot prevent a login. */
+/**
+ * Mints the JWT with the grant's commands (`opened`) and those that owners of user-owned services allow this actor. If
+ * the JWT is too large, leaves out the services' commands, so that another owner cannot prevent a login.
+ */
 async function mintWithServices(
   request: CalloutRequest,
   options: AdmissionOptions,

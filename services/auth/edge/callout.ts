@@ -94,10 +94,10 @@ export async function serveCallout(options: CalloutOptions): Promise<ServedCallo
 }
 
 async function handleRequest(message: Msg, options: CalloutOptions, inFlight: number): Promise<void> {
-  const { by, now } = options;
+  const { by: responder, now } = options;
   const startedAt = performance.now();
   const sender = message.headers?.get(Header.ServerXkey);
-  const read = readCalloutRequest(message.data, sender, { ...by, nowSeconds: Math.floor(now() / 1000) });
+  const read = readCalloutRequest(message.data, sender, { ...responder, nowSeconds: Math.floor(now() / 1000) });
   if (!read.ok) {
     options.onEvent({ kind: "unreadable", fault: read.fault });
     return;
@@ -129,14 +129,14 @@ async function buildResponse(
   verdict: Verdict,
   options: CalloutOptions,
 ): Promise<SignedResponse> {
-  const { by } = options;
+  const { by: responder } = options;
   const seconds = Math.floor(options.now() / 1000);
   const deny = (denial: Denial, cause?: unknown): SignedResponse => ({
-    bytes: denyResponse(request, by, denialLine(denial), seconds),
+    bytes: denyResponse(request, responder, denialLine(denial), seconds),
     denied: { denial, cause },
   });
   if (verdict.kind === "deny") return deny(verdict.denial, verdict.cause);
-  const bytes = allowResponse(request, by, verdict.userJwt, seconds);
+  const bytes = allowResponse(request, responder, verdict.userJwt, seconds);
   try {
     const rechecked = await verdict.recheck();
     return rechecked.ok ? { bytes } : deny(denials.moved(rechecked.code, rechecked.reason));

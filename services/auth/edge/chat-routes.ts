@@ -72,12 +72,12 @@ type Success = { readonly body: object; readonly who: Principal };
 
 type CommonFields = Pick<ChatHolderRequest, "space" | "idToken">;
 
-/** `takes` lists the request's fields for error messages. `fresh` requires a recent ID token. */
+/** `fieldList` names the request's fields, for error messages. */
 type RouteSpec<R> = {
   readonly path: ChatSessionPath;
   readonly request: z.ZodType<R>;
-  readonly takes: string;
-  readonly fresh: boolean;
+  readonly fieldList: string;
+  readonly needsRecentToken: boolean;
   /** Returns the principal whose rate limits apply. */
   readonly who: (request: R, owner: string) => Promise<Principal>;
   readonly run: (request: R, person: AuthenticatedUser) => Promise<Success>;
@@ -103,8 +103,8 @@ function openRoute({ chat }: ChatRouteOptions): RouteSpec<ChatOpenRequest> {
   return {
     path: ChatSessionPath.Open,
     request: ChatOpenRequest,
-    takes: "space, idToken, holderHash, and optionally name, allowSubscribe, allowPublish and lifeSeconds",
-    fresh: true,
+    fieldList: "space, idToken, holderHash, and optionally name, allowSubscribe, allowPublish and lifeSeconds",
+    needsRecentToken: true,
     // The session has no actor yet, so the limits of the user's own actor apply.
     who: (_, owner) => Promise.resolve(principal(owner, CHAT_PARENT)),
     run: async ({ holderHash, lifeSeconds, ...request }, { owner }) => {
@@ -169,8 +169,8 @@ function retireRoute({ chat }: ChatRouteOptions): RouteSpec<ChatHolderRequest> {
 function holderRouteDefaults(chat: Chat) {
   return {
     request: ChatHolderRequest,
-    takes: "only space, idToken and holderSecret",
-    fresh: false,
+    fieldList: "only space, idToken and holderSecret",
+    needsRecentToken: false,
     who: ({ holderSecret }: ChatHolderRequest, owner: string): Promise<Principal> =>
       chat.holder({ owner, holderHash: hashOf(holderSecret) }),
   };
@@ -220,7 +220,7 @@ async function serve<R extends CommonFields>(
   const { issuer, subject } = verified.person;
   const owner = ownerToken(options.ownerSecret, issuer, subject);
   const parentActor = principal(owner, CHAT_PARENT);
-  if (spec.fresh && options.now() / 1000 - verified.issued > options.freshSeconds) {
+  if (spec.needsRecentToken && options.now() / 1000 - verified.issued > options.freshSeconds) {
     return { ...staleToken(options.freshSeconds), who: parentActor };
   }
   const person = { owner, idTokenExpires: verified.expires };
@@ -258,15 +258,15 @@ function errorResult(cause: unknown, who: Principal): RouteResult {
 
 function parseRequest<R extends CommonFields>(
   body: unknown,
-  { request, takes }: RouteSpec<R>,
+  { request, fieldList }: RouteSpec<R>,
   space: string,
 ): { readonly request: R } | RouteResult {
   const parsed = request.safeParse(body);
   if (!parsed.success) {
     const extra = parsed.error.issues.some(({ code }) => code === "unrecognized_keys");
     return extra
-      ? invalidRequest("unknown-field", "the request has an unknown field", `send ${takes}`)
-      : invalidRequest("malformed", "the request has a missing or invalid field", `send ${takes}`);
+      ? invalidRequest("unknown-field", "the request has an unknown field", `send ${fieldList}`)
+      : invalidRequest("malformed", "the request has a missing or invalid field", `send ${fieldList}`);
   }
   if (parsed.data.space !== space) {
     return invalidRequest("other-space", "this exchange serves another space", "use the exchange of that space");

@@ -183,13 +183,13 @@ async function authoriseView(
   { who, signIn, dmReader }: AuthenticatedCaller,
   { authority, windows }: ExchangeOptions,
 ): Promise<{ readonly claim: ViewClaim } | RouteResult> {
-  // The listeners that offer this view, the kinds of credential that may request it, and whether it is unimplemented.
-  const { faces, proof, unissued } = VIEWS[requested.view];
+  // Each view lists the faces that offer it and the kinds of credential that may request it.
+  const { faces, proof: credentialKinds, unissued: isUnimplemented } = VIEWS[requested.view];
   if (!faces.includes(face)) return refusedView("view-face", PermissionDenied, "is not issued on this face");
   const credentialKind = dmReader === undefined ? signIn.by : AuthenticationKind.DmReader;
-  if (!proof.includes(credentialKind))
+  if (!credentialKinds.includes(credentialKind))
     return refusedView("view-proof", PermissionDenied, "is not available with this kind of credential");
-  if (unissued === true || requested.view === View.ManagerService) {
+  if (isUnimplemented === true || requested.view === View.ManagerService) {
     return refusedView("view-unissued", ErrorCode.Unimplemented, "is not issued by this release");
   }
   const limitKey = selectionLimitKey(requested, face, who, signIn.by);

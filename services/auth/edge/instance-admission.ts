@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. An instance may connect only while the actor that hosts it could connect, with the required capability.
- * 2. An instance that has an authority may connect only while that is in force.
+ * 2. An instance that has an instance authority may connect only until that authority expires or is revoked.
  */
 import { requireAuthority } from "../../../shared/ledger/authority/records.ts";
 import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";

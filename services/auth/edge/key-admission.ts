@@ -5,8 +5,8 @@
  * Invariants
  * 1. The sentinel grants nothing. The signature is verified here, because the broker leaves that to the callout.
  * 2. Permissions come from the ledger at every connect, and are computed again just before the response.
- * 3. An attempt with a genuine sentinel is rate-limited by its key, so that a predecessor cannot use up its successor's
- *    allowance. Any other counts against its address.
+ * 3. An attempt with a genuine sentinel is rate-limited by its key, so that a replaced process cannot use up its
+ *    successor's allowance. Any other attempt counts against its address.
  */
 import { z } from "zod";
 import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
@@ -30,6 +30,7 @@ export type KeyAdmissionOptions = AdmissionOptions & {
   readonly sentinelSigner: string;
 };
 
+/** What a sentinel says about its client. Only possession of `userKey` has been verified. */
 export type Claimed = {
   readonly profile: string;
   readonly owner: string;

@@ -28,14 +28,14 @@ const MAX_LISTINGS = 32;
 
 const Body = z.strictObject({ space: z.string(), idToken: z.string().min(1) });
 
-/** `known` means that the caller is authenticated, which exempts it from the limit on failed requests. */
-type RouteResult = { readonly answer: FaceResponse; readonly known: boolean };
+/** An authenticated caller is exempt from the limit on failed requests. */
+type RouteResult = { readonly answer: FaceResponse; readonly isAuthenticated: boolean };
 
 export function managerInstances(options: ManagerInstancesOptions): FaceRoute["handle"] {
   const inFlight = createInFlight(MAX_LISTINGS);
   return async (body, peer) => {
     const result = await inFlight.limitTotal(() => list(body, inFlight, options));
-    return options.budget(result.answer, peer, "known" in result && result.known);
+    return options.budget(result.answer, peer, "isAuthenticated" in result && result.isAuthenticated);
   };
 }
 
@@ -45,12 +45,12 @@ async function list(
   { space, ownerSecret, idp, authority }: ManagerInstancesOptions,
 ): Promise<RouteResult> {
   const request = Body.safeParse(body).data;
-  if (request?.space !== space) return { answer: MALFORMED, known: false };
-  const proof = await idp.verify(request.idToken);
-  if (!proof.ok) return { answer: idTokenRejected(proof.fault), known: false };
-  const owner = ownerToken(ownerSecret, proof.person.issuer, proof.person.subject);
+  if (request?.space !== space) return { answer: MALFORMED, isAuthenticated: false };
+  const verified = await idp.verify(request.idToken);
+  if (!verified.ok) return { answer: idTokenRejected(verified.fault), isAuthenticated: false };
+  const owner = ownerToken(ownerSecret, verified.person.issuer, verified.person.subject);
   const { answer } = await inFlight.limitOwner(owner, async () => ({ answer: await listForOwner(authority, owner) }));
-  return { answer, known: true };
+  return { answer, isAuthenticated: true };
 }
 
 async function listForOwner(authority: ManagerInstancesOptions["authority"], owner: string): Promise<FaceResponse> {

@@ -6,7 +6,7 @@
  *    parent of a run's agent is the run's starter.
  * 2. The digest of the agent's secret identifies an enrolment. A request with another digest changes nothing, so a
  *    late request cannot affect a successor.
- * 3. A restore drops the digests. Such a grant accepts the first one that a manager presents.
+ * 3. Restoring a backup drops the digests. A grant without a digest accepts the first one that a manager presents.
  */
 import { isCode } from "../../../shared/broker/errors.ts";
 import type { Row } from "../../../shared/ledger/store.ts";

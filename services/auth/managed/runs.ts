@@ -4,7 +4,7 @@
  * Invariants
  * 1. A run may do only what both its ceiling and its starter's current grant allow.
  * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
- * 3. A login checks the run again after recording its credential, so none is returned after a retirement.
+ * 3. A login checks the run again after recording its credential, so no credential is returned after a retirement.
  */
 import { UNLIMITED } from "../../../shared/broker/connection/self-minted-credential.ts";
 import { CredentialLifetime } from "../../../shared/grants/matrix.ts";
@@ -110,6 +110,7 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
   const scope = { space, holder, inboxNonce };
   const { jwt } = await mintUser<"agent" | "run-journal">({
+    // A `takeoverId` requests a credential for the run's journal. Without one, the run acts in the front account.
     ...(takeoverId === undefined
       ? await prepareFrontLogin(deps, scope, lists, starter.kind === "managed")
       : { ...signerFor(keys, "store"), profile: "run-journal", scope: { ...scope, runId }, limits: UNLIMITED }),

@@ -71,7 +71,7 @@ export function startAuthorities(
 export const revokeInstanceAuthority = (deps: PlaneDeps, instanceId: string): Promise<void> =>
   deps.lifecycleQueue(instanceId, () => revokeAuthority(servingDeps(deps), instanceId));
 
-/** Throws unless this process of the manager could log in now. */
+/** Throws unless the remote manager with this instance id and epoch could log in now. */
 export async function checkRemoteManager(
   deps: CheckDeps,
   { instanceId, epoch, enrols }: CheckArgs,
@@ -84,7 +84,7 @@ export async function checkRemoteManager(
   return found.value;
 }
 
-/** Returns a function that makes one pass. Each pass reads only the rows that have changed. */
+/** Returns a function that revokes expired and half-revoked authorities. Each call reads only the changed rows. */
 export function authoritySweep(deps: PlaneDeps, onSample?: AuthoritySample): () => Promise<void> {
   const unrevoked = new Map<string, AuthorityRow>();
   let next: number | undefined;

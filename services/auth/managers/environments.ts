@@ -63,6 +63,7 @@ export async function requireBootstrap(ledger: LedgerStore, proof: Proof): Promi
   throw notExecuted(ErrorCode.Unauthenticated, "invalid environment or secret", NEXT);
 }
 
+/** Authenticates an environment's manager. The first to present the bootstrap secret registers its own secret. */
 export async function proveEnvironment(deps: PlaneDeps, proof: Proof): Promise<AuthorityRef> {
   const { managerDigest } = proof;
   const ref = await requireBootstrap(deps.ledger, proof);

@@ -1,8 +1,8 @@
 /**
  * Authenticates the registration of each family of manager, and runs its step (§13.6).
  *
- * Invariant: the proof alone determines the family and the owner, and so the instance. No proof can reach an instance
- * of another family.
+ * Invariant: the caller's credentials alone determine the family (personal, environment or platform manager) and the
+ * owner, and so the instance. Credentials of one family never reach an instance of another.
  */
 import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
 import {

@@ -51,7 +51,7 @@ type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promis
 
 /** Concurrent requests per listener. */
 const MAX_REQUESTS = 128;
-/** Two listeners together stay within the plane's limit per caller. Each owner gets one of these slots at most. */
+/** Concurrent requests to the plane, one per owner at most. Two listeners together stay within its limit per caller. */
 const MAX_FORWARDED = 8;
 
 export function registrationRoutes(options: RegistrationRouteOptions, face: Face): FaceRoute[] {
