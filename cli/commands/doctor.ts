@@ -31,6 +31,7 @@ async function runChecks({ options, out, target: getTarget }: Invocation<object>
   try {
     const target = getTarget();
     const credentials = await namedCredentials(target, options, out);
+    // Also check this machine's processes, unless the user named a server.
     return await diagnose(target, !target.isNamed, credentials);
   } catch (thrown) {
     if (thrown instanceof UsageError) throw thrown;

@@ -1,5 +1,6 @@
 /**
- * Publishes contract artifacts under their digests. The delivery service serves them, and readers verify the digest.
+ * Stores contract artifacts by digest in the `epc` stream. The delivery service serves them, and readers verify the
+ * digest.
  *
  * Invariant: an artifact never changes. Publishing the same bytes again succeeds, and different bytes are rejected.
  */

@@ -109,7 +109,7 @@ export async function directAccess(
   };
 }
 
-/** Only the instance's own credential can report a status for its epoch. */
+/** Whether the instance reported that it stopped. Only its own credential can report a status for its epoch. */
 async function hasStopped(
   ledger: LedgerStore,
   { endpoint, lifecycleUid: instanceId, processEpoch }: EndpointCredentialRow,

@@ -146,7 +146,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
 async function setUp({ nc }: Connection, options: SetupOptions) {
   const { space, replicas } = options;
   const streams = await setUpStreams(nc, space, replicas);
-  // The ledger is upgraded later, with a credential of its own.
+  // Upgrade only the stream of copies (`dlv`) here. The ledger is upgraded later, with a credential of its own.
   const upgrades = streams.drift.filter((step) => step.stream === spaceNames(space).dlv && isUpgrade(space, step));
   await upgradeStreams(nc, space, upgrades);
   const writer = createWriter({ nc });

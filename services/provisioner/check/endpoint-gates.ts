@@ -1,6 +1,6 @@
 /**
- * Reports endpoint instances whose registration or revocation appears stuck (§13.1). Both freeze the instance's gate,
- * which blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
+ * Reports endpoint instances whose registration or revocation appears stuck (§13.1). Either operation freezes the
+ * instance's gate, which blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
  *
  * A takeover waits for the old process's credential to expire, so its gate may stay frozen `lifeSeconds` longer.
  */

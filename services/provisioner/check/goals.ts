@@ -13,13 +13,14 @@ export async function goals({ store, names }: SpaceContext): Promise<Finding[]> 
   const maxAge = async (stream: string): Promise<number> =>
     numberIn((await streamState(store, stream)).config, "max_age") || Infinity;
   const findings: Finding[] = [];
+  // The `epj` stream stores submissions, and `epf` their decisions and results.
   if ((await maxAge(names.epf)) < (await maxAge(names.epj)) + DAY_NS) {
     const message = `decisions in ${names.epf} expire too early, so a stored submission could run again`;
     findings.push(error("goals", message, `remove its max_age, or set it at least a day above that of ${names.epj}`));
   }
-  for await (const { name, pending, waiting, out } of consumersOf(store, names.epf)) {
+  for await (const { name, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.epf)) {
     const endpoint = endpointOfDurable(name);
-    if (endpoint === undefined || pending === 0 || waiting > 0 || out > 0) continue;
+    if (endpoint === undefined || pending === 0 || openPulls > 0 || unacked > 0) continue;
     const message = `${pending} submissions are waiting for ${endpoint}, and no instance is taking them`;
     findings.push(warning("goals", message, "start an instance of that endpoint"));
   }

@@ -30,6 +30,7 @@ export async function groups(context: SpaceContext, brokerNow: () => Promise<num
     ),
   );
   const now = await brokerNow();
+  // A writer for a group beyond the configured count means that the delivery service still uses a larger count.
   const surplus = Array.from({ length: MAX_GROUPS - wanted }, (_, n) => wanted + n);
   const active = await Promise.all(surplus.map((n) => hasWriter(context, n, now)));
   return active.includes(true) ? [...findings, regroupPending(wanted)] : findings;

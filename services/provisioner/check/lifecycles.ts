@@ -78,13 +78,17 @@ function checkDurables(
   });
 }
 
-/** A durable stops delivering at `max_ack_pending`. */
-function checkStuck(who: string, { stream, name, config }: ConsumerSpec, { out, pending }: ConsumerState): Finding[] {
-  if (out < config.max_ack_pending || pending === 0) return [];
+/** Reports a durable that has stopped delivering because it has reached `max_ack_pending`. */
+function checkStuck(
+  who: string,
+  { stream, name, config }: ConsumerSpec,
+  { out: unacked, pending }: ConsumerState,
+): Finding[] {
+  if (unacked < config.max_ack_pending || pending === 0) return [];
   return [
     warning(
       "stuck durable",
-      `${name} in ${stream} has ${out} unacknowledged messages, which block ${pending} more`,
+      `${name} in ${stream} has ${unacked} unacknowledged messages, which block ${pending} more`,
       `check why ${who} does not acknowledge messages; if you stop it, they are redelivered after a minute`,
     ),
   ];

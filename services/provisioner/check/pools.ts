@@ -9,10 +9,11 @@ import { poolOfDurable } from "../../../shared/protocol/pool/subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import { differs, error, warning } from "./finding.ts";
 
+/** The `epw` stream holds the pools' items, and `epf` their results. */
 export async function pools({ store, names, space }: SpaceContext): Promise<Finding[]> {
   const findings: Finding[] = [];
   let hasPools = false;
-  for await (const { name, config, pending, waiting, out } of consumersOf(store, names.epw)) {
+  for await (const { name, config, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.epw)) {
     const ref = poolOfDurable(name);
     if (ref === undefined) {
       findings.push(error("goals", `the unknown consumer ${name} can take items from ${names.epw}`, "delete it"));
@@ -22,7 +23,7 @@ export async function pools({ store, names, space }: SpaceContext): Promise<Find
     for (const drift of consumerDrift(poolConsumer(space, ref), config)) {
       findings.push(error("goals", differs(`consumer ${name}`, drift), "restore the setting to resume the pool"));
     }
-    if (pending === 0 || waiting > 0 || out > 0) continue;
+    if (pending === 0 || openPulls > 0 || unacked > 0) continue;
     const message = `${pending} items are waiting in the pool ${ref.endpoint} ${ref.pool}, and no worker is taking them`;
     findings.push(warning("goals", message, "start a worker"));
   }

@@ -15,9 +15,9 @@ export async function queues({ store, names }: SpaceContext, brokerNow: number):
   // The broker reports year 1 for an empty stream.
   if (!(oldest > 0) || brokerNow - oldest < MAX_WAIT_MS) return [];
   const findings: Finding[] = [];
-  for await (const { name, pending, waiting, out } of consumersOf(store, names.task)) {
-    // An open pull request (`waiting`) or an unacknowledged delivery (`out`) shows that there is a reader.
-    if (pending === 0 || waiting > 0 || out > 0) continue;
+  for await (const { name, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.task)) {
+    // An open pull or an unacknowledged delivery shows that there is a reader.
+    if (pending === 0 || openPulls > 0 || unacked > 0) continue;
     findings.push(
       warning(
         "role queue",

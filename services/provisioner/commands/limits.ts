@@ -45,6 +45,7 @@ export async function limitsPreview(context: SpaceContext, args: LimitsChange): 
   const stream = streamOf(names)[args.store];
   const { before, after } = await resolveChange(context, stream, args);
   const filter = { chat: spaceSubjects.chatAll, dm: spaceSubjects.instAll, delivery: spaceSubjects.dlvAll }[args.store];
+  // `whole` is false if the scan reached its limit. `most` lists the subjects that would lose the most messages.
   const { subjects, whole } = await previewLimits(store, stream, after, { filter });
   const prefixLength = filter.length - 1;
   return {

@@ -55,7 +55,7 @@ async function apply(context: SpaceContext, args: RecordArgs, halves: CustomHalv
   if (spec === undefined) throw notExecuted(ErrorCode.NotFound, `the record ${args.kind}/${args.id} does not exist`);
   if (args.op === "delete") {
     await remove(context, args, "spec", spec.revision);
-    // This only frees space (invariant 2).
+    // A leftover status is ignored (invariant 2), so removing it only frees space and a failure is harmless.
     if (status !== undefined) await remove(context, args, "status", status.revision).catch(() => undefined);
     return { spec: undefined, status: undefined };
   }

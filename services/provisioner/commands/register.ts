@@ -30,7 +30,7 @@ async function registerDaemon(
   { endpoint, instanceId, epoch, state }: z.infer<typeof BuiltinRegisterArgs>,
 ): Promise<RegisterAnswer> {
   const daemon = isBuiltinEndpoint(endpoint) ? context.daemon(endpoint) : undefined;
-  // A manager stores its own ID next to its agents. Other daemons lease one that derives from their UID.
+  // A manager generates and stores its instance ID, so any is accepted. Other daemons' IDs derive from their UID.
   const isValidId = endpoint === EndpointName.Manager || isInstanceOf(uid, instanceId);
   const isOwnInstance = daemon !== undefined && samePrincipal(daemon, principal) && isValidId;
   if (!isBuiltinEndpoint(endpoint) || !isOwnInstance) {

@@ -3,9 +3,10 @@
  *
  * Invariants
  * 1. A submission is accepted only after its key was added to the pool's reservations row, by compare-and-set.
- * 2. A key leaves the row only after its item was queued, rejected or lost. The depth is read after that is known,
- *    so every unfinished item is counted at least once.
- * 3. An item can briefly be counted twice, and a rejection is permanent. Only the depth alone can therefore cause one.
+ * 2. A key leaves the row only after its item was queued, rejected or lost. The pool's depth (its number of queued
+ *    items) is read only after such keys are dropped, so every unfinished item is counted at least once.
+ * 3. An item can briefly count twice, as reserved and as queued. A rejection is permanent, so it happens only if the
+ *    depth alone fills the pool. If reservations fill the rest, the submission is retried.
  */
 import { backoffDelay } from "../../../shared/async/backoff.ts";
 import { batchCalls } from "../../../shared/async/batch-calls.ts";

@@ -1,4 +1,4 @@
-/** Looks at all pools of a space: for the `pools` command, and periodically for metrics and to expire items. */
+/** Scans all pools of a space: for the `pools` command, and periodically to update metrics and expire items. */
 import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
 import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
@@ -16,6 +16,7 @@ import { EXPIRED, Pool } from "./pool.ts";
 /** Per pool, so that a large expired backlog does not delay the rest of a sweep for long. */
 const MAX_EXPIRED_PER_SWEEP = 2000;
 
+/** Each pool is one consumer on the stream of work items (`epw`). */
 async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, ConsumerState]> {
   for await (const consumer of consumersOf(journal.store, journal.names.epw)) {
     const ref = poolOfDurable(consumer.name);
@@ -25,9 +26,9 @@ async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, ConsumerState]>
 
 export async function sweepPools(journal: Journal): Promise<void> {
   let [depth, oldestMs] = [0, 0];
-  for await (const [pool, { pending, out }] of poolsOf(journal)) {
-    const oldestAt = pending + out === 0 ? undefined : await expireOldest(pool).catch(journal.hooks.onFault);
-    depth += pending + out;
+  for await (const [pool, { pending, out: unacked }] of poolsOf(journal)) {
+    const oldestAt = pending + unacked === 0 ? undefined : await expireOldest(pool).catch(journal.hooks.onFault);
+    depth += pending + unacked;
     if (oldestAt !== undefined) oldestMs = Math.max(oldestMs, Date.now() - oldestAt);
   }
   journal.hooks.onPools(depth, oldestMs);
@@ -52,11 +53,11 @@ export const poolHandlers = (journal: Journal): HandlerTable =>
 async function listPools(journal: Journal, args: PoolsArgs): Promise<PoolInfo[]> {
   const pools: PoolInfo[] = [];
   let itemsLeft = args.items ?? 0;
-  for await (const [pool, { pending, out, deliveries }] of poolsOf(journal)) {
+  for await (const [pool, { pending, out: unacked, deliveries }] of poolsOf(journal)) {
     const { ref } = pool;
     if (ref.endpoint !== (args.endpoint ?? ref.endpoint) || ref.pool !== (args.pool ?? ref.pool)) continue;
     const capacity = (await pool.settings())?.capacity;
-    const info: PoolInfo = { ...ref, capacity, depth: pending + out, started: out, deliveries, items: [] };
+    const info: PoolInfo = { ...ref, capacity, depth: pending + unacked, started: unacked, deliveries, items: [] };
     for await (const entry of info.depth === 0 ? [] : pool.entries()) {
       info.oldestAt ??= entry.timeMs;
       if (itemsLeft === 0) break;

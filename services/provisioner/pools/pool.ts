@@ -1,6 +1,6 @@
 /**
- * Stores the items, leases and results of one work pool (§13.5). All state is in the broker, so any number of
- * provisioners may serve a pool at once.
+ * Stores the items, leases and results of one work pool (§13.5). Items are queued in the `epw` stream. All state is in
+ * the broker, so any number of provisioners may serve a pool at once.
  *
  * Invariants
  * 1. An item's first result wins.
@@ -95,7 +95,9 @@ export class Pool {
     for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) yield entry;
   }
 
-  /** Reads a corrupt item from its acceptance instead. If there is none, removes the message and returns `undefined`. */
+  /**
+   * Reads a corrupt item from its acceptance instead. If there is none, removes the message and returns `undefined`.
+   */
   async readItem({ subject, data }: Pick<StoredEntry, "subject" | "data">): Promise<PoolItem | undefined> {
     const item = PoolItem.safeParse(parseJson(data)).data;
     if (item !== undefined) return item;

@@ -16,7 +16,7 @@ const MAX_PULL_BYTES = MAX_ITEM_BYTES + 4096;
 /** Extra time for the broker to report the end of a pull. */
 const GRACE_MS = 1000;
 /** See `createAcknowledger`. */
-const HOLD = { aboveBacklog: 1000, ms: 100 };
+const ACK_DELAY = { aboveBacklog: 1000, ms: 100 };
 
 /** Counts the unfinished items. Throws if the consumer's settings were changed, because the count may then be wrong. */
 export async function readDepth(nc: NatsConnection, spec: ConsumerSpec): Promise<number> {
@@ -66,8 +66,8 @@ export function createAcknowledger(nc: NatsConnection): (ackSubject: string) => 
   };
   return (ackSubject) => {
     const { consumer = "", pending = 0 } = parseAck(ackSubject) ?? {};
-    if (pending <= HOLD.aboveBacklog) return nc.publish(ackSubject, AckBody.Ack);
-    const timer = held.get(consumer)?.timer.refresh() ?? setTimeout(release, HOLD.ms, consumer).unref();
+    if (pending <= ACK_DELAY.aboveBacklog) return nc.publish(ackSubject, AckBody.Ack);
+    const timer = held.get(consumer)?.timer.refresh() ?? setTimeout(release, ACK_DELAY.ms, consumer).unref();
     release(consumer);
     held.set(consumer, { ackSubject, timer });
   };

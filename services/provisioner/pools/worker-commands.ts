@@ -12,7 +12,7 @@ import { type WorkerCall, commitResult, grantLease, renewLease } from "./leases.
 import { Pool } from "./pool.ts";
 import { pullItems, readDepth, createAcknowledger } from "./queue.ts";
 
-/** Each can hold up to 256 KiB. */
+/** Replies kept so that a retry with the same `key` gets the same leases. Each can hold up to 256 KiB. */
 const MAX_REMEMBERED_ANSWERS = 64;
 const MAX_REMEMBERED_LEASES = 2048;
 
@@ -22,7 +22,7 @@ export function workerCommands(journal: Journal): (subject: EndpointRequestSubje
   const acknowledge = createAcknowledger(journal.store);
 
   const take = async (call: WorkerCall, args: TakeArgs): Promise<TakeAnswer> => {
-    // Only verifies the consumer's settings.
+    // The depth is not needed, but reading it throws if the consumer's settings were changed.
     await readDepth(journal.store, call.pool.consumer);
     if (args.key === undefined) return leaseItems(call, args);
     const key = [call.pool.ref.endpoint, args.pool, call.worker.id, call.worker.lifecycleUid, args.key].join(" ");

@@ -27,13 +27,13 @@ const LEADER_LAG_MS = 250;
 const PROBE_TTL_NS = 1e9;
 
 export const consumedStreams = ({ names }: SpaceStore): string[] => [
-  names.dm,
-  names.dlv,
-  names.task,
-  names.epr,
-  names.epj,
-  names.epf,
-  names.epw,
+  names.dm, // Direct messages
+  names.dlv, // Members' copies of posts
+  names.task, // Role requests
+  names.epr, // Endpoint instances' status reports
+  names.epj, // Submissions
+  names.epf, // Facts: decisions and results of submissions
+  names.epw, // Work pool items
 ];
 
 const startOf = ({ config }: ConsumerState): number => Number(config["opt_start_seq"] ?? 1);
@@ -42,6 +42,7 @@ const startOf = ({ config }: ConsumerState): number => Number(config["opt_start_
 export async function staleConsumers({ space, store, names }: SpaceStore, stream: string): Promise<ConsumerState[]> {
   const durables: ConsumerState[] = [];
   for await (const consumer of consumersOf(store, stream)) {
+    // On the stream of status reports, the provisioner's credential may reset only the record writer's consumer.
     if (stream === names.epr && consumer.name !== recordWriterConsumer(space).name) continue;
     if (consumer.config["durable_name"] !== undefined) durables.push(consumer);
   }
@@ -65,14 +66,14 @@ export async function planRewinds(context: SpaceStore, stream: string, validAtMs
   const rewinds: Rewind[] = [];
   let validSeq: number | undefined;
   for (const consumer of await staleConsumers(context, stream)) {
-    const { name, delivered, ackFloor, out, createdAt } = consumer;
+    const { name, delivered, ackFloor, out: unacked, createdAt } = consumer;
     let to = 0;
     // Inboxes resume at the last safe sequence. Other consumers restart from 0, which is harmless: the role queue holds
     // only unfinished requests, and repeated status reports, submissions and decisions are ignored.
     if (stream === context.names.dm || stream === context.names.dlv) {
       validSeq ??= await lastSeqBefore(context, stream, validAtMs);
-      // If any deliveries are unacknowledged (`out`), go back far enough to repeat them.
-      to = Math.min(validSeq, out > 0 ? ackFloor : delivered);
+      // If any deliveries are unacknowledged, go back far enough to repeat them.
+      to = Math.min(validSeq, unacked > 0 ? ackFloor : delivered);
       const beforeStart = startOf(consumer) - 1;
       // Never go back before the inbox was created: older messages were for an earlier actor with the same name.
       if (to <= beforeStart && beforeStart > 0)

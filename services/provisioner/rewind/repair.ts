@@ -96,6 +96,7 @@ async function apply(deps: RepairDeps, { stream, consumer, to }: Rewind): Promis
   if (await isRetired()) await remove();
 }
 
+/** Parses the name of an inbox consumer, for direct messages (`dm`) or copies of posts (`dlv`). */
 function lifecycleOf(consumer: string): Lifecycle | undefined {
   const [, owner, actor, uid] = /^(?:dm|dlv)_(\w+)-(\w+)-(\w+)$/.exec(consumer) ?? [];
   return owner && actor && uid ? { principal: principal(owner, actor), uid } : undefined;

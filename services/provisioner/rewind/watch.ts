@@ -1,6 +1,7 @@
 /**
  * Repairs consumer positions (`repair.ts`) at startup and after each reconnect, because a restarted broker may have
- * lost messages. Every minute it stores a checkpoint: a time when positions were valid, to which a repair can rewind.
+ * lost messages. Every minute it stores a time when positions were valid, to which a repair can rewind. This file calls
+ * that time a checkpoint; it is unrelated to a workflow's checkpoints.
  *
  * Invariant: the checkpoint never moves past a loss that is not yet repaired. A loss always causes a reconnect, so each
  * round reads the broker's time, repairs if it has reconnected since the last repair, and only then stores that time.

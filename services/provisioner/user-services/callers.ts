@@ -15,7 +15,7 @@ import { type ServiceContext, readRow, scanRows, withStatuses } from "./store.ts
 
 type Grants = CallerPolicyRow["grants"];
 
-/** These permissions must fit in the caller's JWT, and no one owner may use them up. */
+/** These permissions must fit in the caller's JWT, and no single owner may use up that allowance. */
 const MAX_PER_CALLER = 64;
 const MAX_FROM_ONE_OWNER = 24;
 

@@ -138,7 +138,7 @@ async function revoke(
     context,
     proposals.filter((proposal) => !chosen.includes(proposal)),
   );
-  // Remove the callers first, because the auth service finishes an interrupted revocation and would leave them.
+  // Remove the callers first: if the revocation is interrupted, the auth service finishes it but removes no callers.
   if (!others.some(({ status }) => isApproved(status))) await removeAllCallers(context, endpoint);
   return { services: await Promise.all(chosen.map((proposal) => revokeService(context, proposal))) };
 }

@@ -78,7 +78,7 @@ export async function revokeService(context: ServiceContext, proposal: Proposal)
   await withdraw(context, proposal);
   const status = await statusOf(context, proposal);
   if (isApproved(status) || status.state === "revoking") await runStep(context, proposal, { op: "revoke" });
-  // The instance cannot report this any more, and a scatter would wait for it.
+  // Mark the instance as stopped: it can no longer report that itself, and a scatter would wait for its reply.
   const reported = (await readRow(context, recordKey("svc", proposal, "status"), RegistrationStatus))?.value;
   if (reported && reported.state !== "stopped") await writeStatus(context, proposal, { ...reported, state: "stopped" });
   return statusOf(context, proposal);

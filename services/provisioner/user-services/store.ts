@@ -1,8 +1,8 @@
 /**
  * Reads user-owned services.
  *
- * Invariant: a service's state is not stored. It follows from the proposal's checkpoint and, from its first
- * registration or revocation on, from its instance authority. No crash can therefore leave it out of date.
+ * Invariant: a service's state is not stored. It is derived from the proposal's checkpoint until the service first
+ * registers or is revoked, and then from its instance authority. No crash can therefore leave it out of date.
  */
 import type { z } from "zod";
 import { allRows } from "../../../shared/broker/storage/rows.ts";
@@ -41,7 +41,7 @@ export const readRow = <T>(
   schema: z.ZodType<T>,
 ): Promise<TypedRow<T> | undefined> => readTyped(store, names.bucket.records, key, schema);
 
-/** Skips damaged rows, so that one owner's cannot block the others. */
+/** Skips damaged rows, so that one owner's row cannot block other owners. */
 export async function* scanRows<T>(
   { store, names }: ServiceContext,
   filter: string,
