@@ -105,7 +105,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       ackWaitMs: limits.ackWaitMs,
       ...(isRoleQueue && taker !== undefined ? { requiresTake: taker } : {}),
       deliver: (item, hold) => {
-        // `sort` labels the delivery service's notices that a role request was taken. It passes every message on.
+        // `verify` labels the delivery service's notices that a role request was taken. It passes every message on.
         if (rail === "dm") return notices.verify(item, enqueue);
         if (!isRoleQueue) return enqueue(item);
         if (taker === undefined) {

@@ -9,6 +9,7 @@
  * 2. A handled post is added to `seen`, which discards later arrivals. A NAKed or dropped post is left out of `seen` if
  *    it has or expects a durable copy, so that the copy can deliver it again.
  */
+import { TransientMap } from "../../async/transient-map.ts";
 import type { DeliveryCount, Hold } from "./unacknowledged.ts";
 import type { Seen } from "./seen.ts";
 
@@ -28,7 +29,7 @@ export type InFlightMessages = {
 
 /** `report` is called for a post that was handled before its durable copy arrived. */
 export function createInFlightMessages(seen: Seen, report: Tracking["report"] = () => undefined): InFlightMessages {
-  const byKey = new Map<string, InFlightMessage>();
+  const byKey = new TransientMap<string, InFlightMessage>();
   return {
     track: (key, expectsCopy, hold) => {
       if (byKey.has(key) || seen.has(key)) return undefined;
@@ -48,7 +49,7 @@ export function createInFlightMessages(seen: Seen, report: Tracking["report"] = 
 type Tracking = {
   readonly key: string;
   readonly expectsCopy: () => boolean;
-  readonly byKey: Map<string, InFlightMessage>;
+  readonly byKey: TransientMap<string, InFlightMessage>;
   readonly seen: Seen;
   readonly report: (key: string) => void;
 };

@@ -90,7 +90,7 @@ export function makeItem(delivery: Delivery, source: ItemSource): InboxItem {
   if (seq !== undefined) item.receivedSeq = seq;
   if (item.kind === "chat") item.channel = target;
   if (item.kind === "ask") item.role = target;
-  // `counts` keeps `item.deliveries` up to date on redelivery. A getter would give each item its own V8 hidden class.
+  // The hold updates `item.deliveries` on redelivery. A getter would give each item its own V8 hidden class.
   hold?.trackDeliveries(item);
   return item as InboxItem;
 }

@@ -18,6 +18,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
+import { TransientMap } from "../../async/transient-map.ts";
 import { timerDelay } from "../../async/wait.ts";
 import { statusOf } from "../headers.ts";
 
@@ -75,7 +76,7 @@ const STOP_POLL_MS = 10;
 export function createPullLoop(options: PullOptions): PullLoop {
   const { nc, now } = options;
   /** Response deadlines by pull number, oldest first. */
-  const outstanding = new Map<number, number>();
+  const outstanding = new TransientMap<number, number>();
   let pullNumber = 0;
   let window = 1;
   let state: PullState = "unknown";

@@ -11,6 +11,7 @@
  * 4. The timer skips a role request until this session has claimed it (§8.1). If its ack wait expires first, it is
  *    forgotten and the broker redelivers it.
  */
+import { TransientMap } from "../../async/transient-map.ts";
 import { AckBody, type AckInfo, nakBody } from "../../protocol/base/broker-subjects.ts";
 
 export type DeliveryCount = { deliveries: number };
@@ -154,14 +155,12 @@ const RENEWALS = 3;
 const SAFE_FRACTION = 0.9;
 
 export function createHolds(options: HoldsOptions): Holds {
-  const heldMessages = new Set<HeldMessage>();
-  const byIdentity = new Map<string, HeldMessage>();
+  const byIdentity = new TransientMap<string, HeldMessage>();
   const renewEveryMs = options.ackWaitMs / RENEWALS;
 
   const settle = (held: HeldMessage, body: string, acked: boolean): void => {
     if (held.settled) return;
     held.settled = true;
-    heldMessages.delete(held);
     byIdentity.delete(held.identity.same);
     for (const { subject } of held.replies) options.publish(subject, body);
     options.onSettled(held.identity, acked);
@@ -169,7 +168,6 @@ export function createHolds(options: HoldsOptions): Holds {
   const drop = (held: HeldMessage): void => {
     if (held.settled) return;
     held.settled = true;
-    heldMessages.delete(held);
     byIdentity.delete(held.identity.same);
     options.onSettled(held.identity, false);
   };
@@ -184,7 +182,7 @@ export function createHolds(options: HoldsOptions): Holds {
   };
   const renew = (): void => {
     const time = options.now();
-    for (const held of heldMessages) {
+    for (const held of byIdentity.values()) {
       if (held.unshown) {
         if (!isAlive(held)) lapse(held);
         continue;
@@ -235,7 +233,6 @@ export function createHolds(options: HoldsOptions): Holds {
         settled: false,
       };
       recordDelivery(held, receipt);
-      heldMessages.add(held);
       byIdentity.set(identity.same, held);
       return new MessageHold(held, operations);
     },
@@ -245,9 +242,9 @@ export function createHolds(options: HoldsOptions): Holds {
       recordDelivery(held, receipt);
       return true;
     },
-    size: () => heldMessages.size,
+    size: () => byIdentity.size,
     nakAll: () => {
-      for (const held of heldMessages) settle(held, nakBody(0), false);
+      for (const held of byIdentity.values()) settle(held, nakBody(0), false);
     },
     stop: () => clearInterval(timer),
   };

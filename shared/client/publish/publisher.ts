@@ -12,6 +12,7 @@
  * 5. A publish beyond the pending limits is rejected, not queued.
  */
 import { type Msg, type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
+import { TransientMap } from "../../async/transient-map.ts";
 import { fromApi } from "../../broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../protocol/base/errors.ts";
 import { Header } from "../../protocol/base/headers.ts";
@@ -75,8 +76,8 @@ const HEADER_OVERHEAD = 64;
 export function createPublisher(options: PublisherOptions): Publisher {
   const { nc, denials, now } = options;
   const replyPrefix = `${options.inboxPrefix}.pub.`;
-  const pending = new Map<string, Pending>();
-  const bySubject = new Map<string, { readonly unwatch: () => void; readonly waiting: Set<Pending> }>();
+  const pending = new TransientMap<string, Pending>();
+  const bySubject = new TransientMap<string, { readonly unwatch: () => void; readonly waiting: Set<Pending> }>();
   const idleWaiters = new Set<() => void>();
   let pendingBytes = 0;
   let expiryTimer: NodeJS.Timeout | undefined;
@@ -256,7 +257,11 @@ function storageError({ code, err_code, description }: Record<string, unknown>):
   );
 }
 
-function waitUntilIdle(pending: Map<string, unknown>, idleWaiters: Set<() => void>, timeoutMs: number): Promise<void> {
+function waitUntilIdle(
+  pending: { readonly size: number },
+  idleWaiters: Set<() => void>,
+  timeoutMs: number,
+): Promise<void> {
   if (pending.size === 0) return Promise.resolve();
   return new Promise((resolve) => {
     const done = (): void => {

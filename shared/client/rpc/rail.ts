@@ -15,6 +15,7 @@
  */
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
+import { TransientMap } from "../../async/transient-map.ts";
 import { CotalError, ErrorCode } from "../../protocol/base/errors.ts";
 import { type RandomBytes, generateNonce } from "../../protocol/base/principals.ts";
 import { type AwaitedCall, readAnswer } from "../../protocol/endpoint/answer.ts";
@@ -98,7 +99,7 @@ export function createRail(options: RailOptions): Rail {
   /** Saves the lookup in `epochs` while one instance keeps answering. */
   let lastAccepted: (Incarnation & { readonly endpoint: string }) | undefined;
   /** Pending requests by nonce. */
-  const pending = new Map<string, PendingRequest>();
+  const pending = new TransientMap<string, PendingRequest>();
   // Unique per transport, because the broker sends "no responders" to only one matching subscription of a connection.
   const noRespondersPrefix = `${options.inboxPrefix}.nr.${generateNonce(options.random).slice(0, 8)}.`;
   // Request ids must be unique but not secret, so a random prefix and a counter are enough.

@@ -5,6 +5,7 @@
  * operation fail with `permission-denied` instead of timing out.
  */
 import { type NatsConnection, PermissionViolationError } from "@nats-io/transport-node";
+import { TransientMap } from "../../async/transient-map.ts";
 
 export type Denial = { readonly operation: "publish" | "subscription"; readonly subject: string };
 type Listener = (denial: Denial) => void;
@@ -23,7 +24,7 @@ export type DenialWatch = {
 
 /** Watches the connection's status events until it closes. */
 export function watchDenials(nc: NatsConnection): DenialWatch {
-  const watchers = new Map<string, Set<Listener>>();
+  const watchers = new TransientMap<string, Set<Listener>>();
   const claims = new Set<Claim>();
   const dispatch = (denial: Denial): void => {
     for (const claim of claims) if (claim(denial)) return;

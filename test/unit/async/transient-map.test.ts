@@ -1,0 +1,16 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { TransientMap } from "../../../shared/async/transient-map.ts";
+
+test("holds the same entries in the same order as a Map, however often it becomes empty", () => {
+  fc.assert(
+    fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(2), fc.nat())), (steps) => {
+      const [actual, expected] = [new TransientMap<number, number>(), new Map<number, number>()];
+      for (const [isSet, key, value] of steps) {
+        if (isSet) for (const map of [actual, expected]) map.set(key, value);
+        else expect(actual.delete(key)).toBe(expected.delete(key));
+        expect([actual.size, actual.get(key), [...actual]]).toEqual([expected.size, expected.get(key), [...expected]]);
+      }
+    }),
+  );
+});
