@@ -33,7 +33,7 @@ const SETTINGS = {
   url: setting({
     env: "COTAL_CONSOLE_URL",
     schema: urlOf("http", "https").optional(),
-    doc: "The origin that browsers use, if not 127.0.0.1 and the port. It must be https or loopback.",
+    doc: "The origin at which browsers reach the console, if that is not 127.0.0.1 on `COTAL_CONSOLE_PORT`. It must use https or a loopback address.",
     example: "https://console.example.com",
   }),
   hosts: setting({

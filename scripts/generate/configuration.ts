@@ -41,7 +41,8 @@ const KEY_FILES: FileDocs = {
 
 const LEDGER_FILES: FileDocs = {
   [LedgerFile.LedgerUid]: "Lifecycle UID under which the daemon writes the ledger",
-  [LedgerFile.Issued]: "Credentials minted by the trust program, if this daemon is the space's ledger writer",
+  [LedgerFile.Issued]:
+    "List of the credentials that the trust program minted, for this daemon to record if it writes the space's ledger",
 };
 
 /** Each daemon's settings, and its files other than the common ones above. */
@@ -134,13 +135,13 @@ export function generateConfiguration(): Generated[] {
     "Of the daemon settings in your shell, `cotal up` passes on only `COTAL_DELIVERY_*`, `COTAL_WORKFLOW_*` and",
     "`COTAL_SERVING_*` (except their key folders and port file), and `COTAL_MANAGER_CAPACITY`,",
     "`COTAL_MANAGER_EXECUTION`, `COTAL_MANAGER_WORKSPACE` and `COTAL_MANAGER_PERSONAS`. It also passes on",
-    "`COTAL_MAX_CREDENTIAL_SECONDS`, `COTAL_FLOOD_RESPONSE` and each daemon's `REQUEST_RATE`.\n",
+    "`COTAL_MAX_CREDENTIAL_SECONDS`, `COTAL_FLOOD_RESPONSE` and each daemon's `COTAL_<DAEMON>_REQUEST_RATE`.\n",
     "## Ports\n",
     `Under \`cotal up\` the broker listens on 127.0.0.1, on port ${DEFAULT_PORT} unless you pass \`--port\`. The state directory`,
     "remembers the port. Each daemon serves `/livez`, `/readyz` and `/metrics` on its own port, which it logs.",
     "For each space, the auth service also serves a token exchange for local programs on a free port of 127.0.0.1. It writes",
-    "the address and access secret to `COTAL_AUTH_FACE_FILE`. `COTAL_AUTH_PUBLIC` adds a public exchange over TLS.",
-    "Each exchange serves `/jwks`, and `/livez` and `/readyz` for its own space.\n",
+    "the address and access secret to the file named by `COTAL_AUTH_FACE_FILE`. `COTAL_AUTH_PUBLIC` adds a public exchange\nover TLS.",
+    "Each exchange also serves the keys that verify bearer tokens at `/jwks`, and its space's health at `/livez` and `/readyz`.\n",
     ...DAEMON_NAMES.flatMap((name) => [`## The daemon ${code(name)}\n`, settingsTable(DAEMON_DOCS[name].config)]),
     "## The console server\n",
     settingsTable(consoleConfig),
@@ -190,7 +191,11 @@ function stateRows(): string[][] {
       "command line",
     ],
     [loginPath({ state: "<state>", space }), "The signed-in user and their tokens", "command line"],
-    [`${trust.agents(space)}/pending`, "User keys of unfinished mints", "command line"],
+    [
+      `${trust.agents(space)}/pending`,
+      "Keys of credentials that are still being minted, kept so that an interrupted mint can be repeated",
+      "command line",
+    ],
     [trust.lock, "Lock held while keys or accounts change", "trust program"],
     [trust.initialiserLock, "Lock held while container volumes are prepared", "container initialiser"],
     [trust.commandLock(space), "Lock held while a command writes its files", "command line"],

@@ -63,7 +63,7 @@ function definitions(heading: string, meanings: Readonly<Record<string, string>>
 export function generateErrors(): Generated[] {
   const text = page(
     "# Errors and exit codes",
-    "The SDK throws `CotalError`. With `--json`, the CLI prints the first four fields as one object on standard output.",
+    "The SDK throws `CotalError`, which has the fields below. With `--json`, the CLI prints an error's `code`, `message`,\n`next` and `outcome` as one object on standard output.",
     definitions("Field", FIELDS),
     "## Outcomes",
     definitions("Outcome", OUTCOMES),

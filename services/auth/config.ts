@@ -16,7 +16,7 @@ import { FACE_SETTING, type PublicEntry, networks, publicEntries } from "./publi
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
-const RATE_NOTE = "Also the burst size. Counted per process and space.";
+const RATE_NOTE = "That many may also arrive at once. Counted per process and space.";
 
 const DEFAULT_LIMITS = { concurrency: 64, perCaller: 16 };
 
@@ -32,7 +32,7 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     env: "COTAL_AUTH_POLICY",
     schema: oneOf(["granted", "auto"]),
     default: "granted",
-    doc: "`granted`: an actor must be granted before anyone can sign in as it. `auto`: signing in creates it.",
+    doc: "`granted`: an actor must be given a grant before anyone can sign in as it. `auto`: signing in creates the actor.",
     example: "auto",
   }),
   defaultSubscribe: setting({
@@ -125,7 +125,7 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     env: "COTAL_IDP_MAX_KEY_AGE_SECONDS",
     schema: wholeNumber(600, 604_800),
     default: DEFAULT_MAX_KEY_AGE_SECONDS,
-    doc: "How long after the last successful fetch the issuer's signing keys are used while it is unreachable.",
+    doc: "While the issuer is unreachable, its cached signing keys are used for up to this many seconds after they were last fetched.",
     example: "3600",
   }),
   idpRedirectPort: setting<number | undefined>({
@@ -137,13 +137,13 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
   idpPrompt: setting<string | undefined>({
     env: "COTAL_IDP_PROMPT",
     schema: oneOf(["consent", "login", "select_account", "omit"]).optional(),
-    doc: "The `prompt` parameter of `cotal login`. If unset, it is `consent` with the scope `offline_access`, except at Microsoft Entra.",
+    doc: "The OpenID Connect `prompt` parameter that `cotal login` sends. If unset, it sends `consent` when it requests the scope `offline_access`, unless the provider is Microsoft Entra.",
     example: "omit",
   }),
   idpPublicClientSecret: setting<string | undefined>({
     env: "COTAL_IDP_PUBLIC_CLIENT_SECRET",
     schema: line.optional(),
-    doc: "The client secret that Google requires of desktop applications. The exchange gives it to anyone, so never use that of a confidential client.",
+    doc: "The client secret that Google requires of desktop applications. The exchange gives it to anyone, so never set this to the secret of a confidential client.",
     example: "desktop-client-value",
   }),
   idpDmReaderAudience: setting<string | undefined>({
@@ -155,7 +155,7 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
   localManager: setting<string | undefined>({
     env: "COTAL_AUTH_LOCAL_MANAGER",
     schema: line.refine((text) => LIFECYCLE_UID.test(text), "expected an instance id").optional(),
-    doc: "The manager instance used when a request names none. If it is unavailable, no other is tried. If unset, the registered instance is used.",
+    doc: "The manager instance that a user's `manager-caller` token is for, if the token request names none. If that instance is unavailable, no other is tried. If unset, exactly one manager must be available, and it is used.",
     example: "managermanagermanagermanag",
   }),
   devIssuer: setting({
@@ -169,7 +169,7 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     env: "COTAL_AUTH_FACE_FILE",
     schema: line,
     default: "/run/cotal/exchange-{space}.json",
-    doc: "File in which local programs find the loopback exchange's address and capability (its access secret).",
+    doc: "File in which local programs find the loopback exchange's address and access secret.",
     example: "/run/user/1000/cotal/exchange-{space}.json",
   }),
   facePort: setting({
@@ -188,7 +188,7 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
   faceCapability: setting<string | undefined>({
     env: FACE_SETTING.capability,
     schema: line.optional(),
-    doc: "For containers: file containing the loopback exchange's capability, shared by all instances; `{space}` is replaced by the space's name. If unset, each start generates one.",
+    doc: "For containers: file containing the loopback exchange's access secret, shared by all instances; `{space}` is replaced by the space's name. If unset, each start generates one.",
     example: "/keys/{space}/face.capability",
   }),
   public: setting<readonly PublicEntry[] | undefined>({
@@ -267,21 +267,21 @@ export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {
     env: "COTAL_AUTH_PROBES",
     schema: perMinute,
     default: DEFAULT_PROBES.perMinute,
-    doc: "Maximum unauthenticated requests per minute from one address to one listener, and the burst size. Further ones get 429. Valid requests are still served.",
+    doc: "Maximum unauthenticated requests per minute from one address to one exchange listener. That many may also arrive at once. Further ones get 429. Valid requests are still served.",
     example: "60",
   }),
   selectionRefusals: setting({
     env: "COTAL_AUTH_SELECTION_REFUSALS",
     schema: wholeNumber(1, 10_000),
     default: DEFAULT_WINDOW.refusals,
-    doc: "Failed manager selections allowed per user or agent on the public exchange before it must wait. Requests that name a manager are counted separately from those that do not.",
+    doc: "Limits `manager-caller` token requests for which no manager could be chosen. After this many on the public exchange, a user or agent must wait. Requests that name a manager are counted separately from those that do not.",
     example: "20",
   }),
   selectionSeconds: setting({
     env: "COTAL_AUTH_SELECTION_SECONDS",
     schema: wholeNumber(1, 86_400),
     default: DEFAULT_WINDOW.seconds,
-    doc: "The period in seconds over which failed manager selections are counted.",
+    doc: "The period in seconds over which the failed requests of `COTAL_AUTH_SELECTION_REFUSALS` are counted.",
     example: "300",
   }),
 });

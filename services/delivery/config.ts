@@ -11,7 +11,7 @@ export const deliveryConfig = defineServiceConfig("delivery", DEFAULT_LIMITS, {
     env: "COTAL_DELIVERY_MAX_CONNECTIONS",
     schema: wholeNumber(1, 1_000_000),
     default: 512,
-    doc: "Maximum connections of one actor. The newest beyond this are closed.",
+    doc: "Maximum connections of one actor. If it has more, its newest connections are closed.",
     example: "32",
   }),
   maxMessageRate: setting({

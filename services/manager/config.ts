@@ -44,14 +44,14 @@ const SETTINGS = {
   execution: setting<"local" | "none" | undefined>({
     env: "COTAL_MANAGER_EXECUTION",
     schema: oneOf(["local", "none"]).optional(),
-    doc: "With `none`, this manager runs no agents and only forwards requests to other managers. It is fixed at the first start with a data directory, where the default is `local`.",
+    doc: "With `none`, this manager runs no agents and only forwards requests to other managers. With `local`, it runs agents. The first start saves the value (default `local`) in the data directory. It cannot change afterwards.",
     example: "none",
   }),
   retire: setting({
     env: "COTAL_MANAGER_RETIRE",
     schema: onOff,
     default: false,
-    doc: "Ends this manager's agents for good and exits, without serving requests. Stop the manager first.",
+    doc: "If true, the process permanently retires this manager's agents and exits, without serving requests. Stop the running manager first.",
     example: "true",
   }),
   capacity: setting({

@@ -31,7 +31,11 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     help: "Agents on this manager.",
     labels: ["space", "state"],
   });
-  const slots = metrics.gauge({ name: `${prefix}free_slots`, help: "How many more agents fit.", labels: ["space"] });
+  const slots = metrics.gauge({
+    name: `${prefix}free_slots`,
+    help: "How many more agents this manager can run.",
+    labels: ["space"],
+  });
   const crashes = metrics.counter({
     name: `${prefix}agent_crashes_total`,
     help: "Unexpected agent exits.",

@@ -27,7 +27,7 @@ export function recordTelemetry({
   });
   const rewinds = metrics.counter({
     name: `${metrics.prefix}consumer_rewinds_total`,
-    help: "Consumers rewound because their stream lost its newest messages.",
+    help: "Consumers moved back to an earlier position because their stream lost its newest messages.",
     labels: ["space"],
   });
   const limitLog = createLogLimiter(LOG_LINES_PER_MINUTE, () => performance.now());

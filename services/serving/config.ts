@@ -27,13 +27,13 @@ const SETTINGS = {
   portFile: setting({
     env: "COTAL_SERVING_PORT_FILE",
     schema: line.optional(),
-    doc: "Use the port saved in this file instead. If there is none or it is taken, pick a free one and save it. Set by the launcher.",
+    doc: "File with a saved port, which is used instead of `COTAL_SERVING_PORT`. If no port is saved or that port is taken, the gateway picks a free one and saves it. Set by the launcher.",
     example: "/var/lib/cotal/serving.port",
   }),
   url: setting({
     env: "COTAL_SERVING_URL",
     schema: urlOf("https", "http").optional(),
-    doc: "The address at which callers reach the gateways. It goes into caller profiles. Defaults to the loopback address.",
+    doc: "The address at which callers reach the gateways. It is written into the profile file that each caller is given. Defaults to the loopback address.",
     example: "https://commands.example.com",
   }),
   hosts: setting({
@@ -72,14 +72,14 @@ const SETTINGS = {
     env: "COTAL_SERVING_MAX_INPUTS",
     schema: wholeNumber(1, 1_000_000_000),
     default: 1_000_000,
-    doc: "Storage quota: the inputs that a service may store. An operation normally takes two. Further commands fail with `storage_full`.",
+    doc: "Storage quota: how many inputs (commands, replies and timeouts) a service may store. An operation normally takes two: its command and its reply. Further commands fail with `storage_full`.",
     example: "5000000",
   }),
   maxBacklog: setting({
     env: "COTAL_SERVING_MAX_BACKLOG",
     schema: wholeNumber(1, 1000),
     default: 1000,
-    doc: "Backlog quota: the inputs that may wait for a service's owner. Further commands fail with `backlog_full`.",
+    doc: "Backlog quota: how many stored inputs of one service may be waiting to be processed. Further commands fail with `backlog_full`.",
     example: "100",
   }),
 };

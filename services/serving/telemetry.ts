@@ -26,7 +26,7 @@ export type OwnerTelemetry = {
 export function gatewayTelemetry({ log, metrics }: Sinks): GatewayTelemetry {
   const responses = metrics.counter({
     name: "cotal_serving_responses_total",
-    help: "HTTP responses, by receipt stage or reason for refusal.",
+    help: "HTTP responses. The result is the receipt's `stage`, or the `reason` of a refusal.",
     labels: ["result"],
   });
   const warn = limitedWarning(log, "A request failed");
@@ -46,7 +46,7 @@ export function gatewayTelemetry({ log, metrics }: Sinks): GatewayTelemetry {
 export function ownerTelemetry({ log, metrics }: Sinks): (space: string) => OwnerTelemetry {
   const inputs = metrics.counter({
     name: "cotal_serving_inputs_total",
-    help: "Inputs that owners handled, by command and by `ok` or the reason for rejection.",
+    help: "Stored inputs (commands, replies and timeouts) that were processed. The result is `ok` or the reason for rejection.",
     labels: ["space", "command", "result"],
   });
   const failedCalls = metrics.counter({

@@ -10,7 +10,7 @@ export const workflowConfig = defineServiceConfig("workflow", DEFAULT_LIMITS, {
     env: "COTAL_WORKFLOW_MAX_LOADED",
     schema: wholeNumber(1, 10_000),
     default: 128,
-    doc: "Maximum runs per space that one host drives at once. Others wait their turn. Unloaded runs do not count.",
+    doc: "Maximum runs per space that one host has in memory at once. Further runs are queued. A run that was unloaded while it waits does not count.",
     example: "512",
   }),
   maxRuns: setting({

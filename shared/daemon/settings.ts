@@ -123,7 +123,7 @@ export const BROKER_MODE = setting({
   env: "COTAL_BROKER",
   schema: oneOf(["accounts", "open"]),
   default: "accounts",
-  doc: "`accounts` if the broker uses this operator's accounts, or `open` if it has no authentication.",
+  doc: "How the broker authenticates clients: `accounts` if it uses the NATS accounts that Cotal created, or `open` if it has no authentication.",
   example: "open",
 });
 

@@ -42,7 +42,7 @@ function serviceSettings(name: DaemonName, { concurrency, perCaller }: RequestLi
       env: daemonVariable(name, "REQUEST_RATE"),
       schema: wholeNumber(10, 1_000_000),
       default: DEFAULT_FLOOD_LIMITS.requestRate,
-      doc: "Requests a second to which a caller is slowed while others use the service. A large or expensive request counts as several.",
+      doc: "Per-caller limit in requests per second, applied only while others use the service. A faster caller is slowed down. A large or expensive request counts as several.",
       example: "5000",
     }),
     floodResponse: setting({

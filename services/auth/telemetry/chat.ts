@@ -20,7 +20,7 @@ export function chatTelemetry(
   });
   const swept = metrics.counter({
     name: `${metrics.prefix}chat_sweeps_total`,
-    help: "Events of the chat session sweep, by result.",
+    help: "Steps of the background cleanup of ended chat sessions, by result.",
     labels: ["space", "result"],
   });
   return (space) => ({

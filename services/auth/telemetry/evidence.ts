@@ -18,7 +18,7 @@ export function evidenceTelemetry({
 }: Pick<Context<unknown>, "metrics" | "log" | "health">): (space: string) => EvidenceTelemetry {
   const seen = metrics.counter({
     name: `${metrics.prefix}evidence_seen_total`,
-    help: "Evidence rows examined during pruning.",
+    help: "Evidence rows (the ledger's records of logins) examined by the scans that remove expired ones.",
     labels: ["space"],
   });
   const pruned = metrics.counter({
@@ -33,7 +33,7 @@ export function evidenceTelemetry({
   });
   const oldest = metrics.gauge({
     name: `${metrics.prefix}evidence_oldest_expired_seconds`,
-    help: "Seconds since expiry of the oldest row that the last scan removed.",
+    help: "How many seconds the oldest evidence row that the last scan removed had been expired.",
     labels: ["space"],
   });
   const failedChecks = new Map<string, Check>();

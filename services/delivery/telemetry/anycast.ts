@@ -8,7 +8,7 @@ export function anycastTelemetry({
 }: Pick<Context<unknown>, "log" | "metrics">): (space: string, event: AnycastEvent) => void {
   const takes = metrics.counter({
     name: `${metrics.prefix}takes_total`,
-    help: "Attempts to take a role request, by result. `dropped` ones got no reply.",
+    help: "Attempts to take a role request, by result. `dropped` means that the attempt was invalid and got no reply.",
     labels: ["space", "result"],
   });
   const notices = metrics.counter({
@@ -23,7 +23,7 @@ export function anycastTelemetry({
   });
   const untaken = metrics.gauge({
     name: `${metrics.prefix}untaken_deliveries`,
-    help: "Role requests that were delivered but not taken for two sweeps.",
+    help: "Role requests that were delivered to a holder, but were still not taken in two consecutive sweeps.",
     labels: ["space"],
   });
   return (space, event) => {

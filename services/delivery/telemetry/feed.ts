@@ -9,7 +9,7 @@ export function feedTelemetry({
 }: Pick<Context<unknown>, "log" | "metrics">): (space: string) => (event: FeedEvent) => void {
   const scans = metrics.counter({
     name: `${metrics.prefix}membership_looks_total`,
-    help: "Membership scans, by whether they were complete.",
+    help: "Scans of channel subscribers for the membership feed, by whether they were complete.",
     labels: ["space", "result"],
   });
   const writes = metrics.counter({

@@ -34,7 +34,7 @@ export function groupTelemetry({
   });
   const fanout = metrics.counter({
     name: `${metrics.prefix}fanout_events_total`,
-    help: "Other fan-out events, such as groups claimed, failures, posts lost before copying and copies removed.",
+    help: "Other fan-out events, by kind: for example, this process claimed a member group, fan-out failed, a post was lost before it was copied, or a copy was removed.",
     labels: ["space", "group", "state"],
   });
   return (space, event) => {

@@ -24,7 +24,7 @@ export function timerTelemetry({
 }: Pick<Context<unknown>, "log" | "metrics">): (space: string) => TimerHooks {
   const timers = metrics.counter({
     name: `${metrics.prefix}timers_total`,
-    help: "Timer requests and fires, by result. The result overdue means that the reconciler expired a checkpoint.",
+    help: "Checkpoint timers that were requested or that fired, by result. `overdue` means that a timer did not fire in time, so the reconciler expired its checkpoint.",
     labels: ["space", "result"],
   });
   const faults = metrics.counter({

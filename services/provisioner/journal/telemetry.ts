@@ -23,7 +23,7 @@ export function journalTelemetry({
 }: Pick<Context<unknown>, "log" | "metrics">): (space: string) => JournalHooks {
   const submissions = metrics.counter({
     name: `${metrics.prefix}submissions_total`,
-    help: "Journal submissions, by result: accepted, rejected, duplicate, conflict or quarantined.",
+    help: "Submissions to journal commands, such as actions and pool items, by result: accepted, rejected, duplicate, conflict or quarantined.",
     labels: ["space", "result"],
   });
   const goals = metrics.counter({
