@@ -1,6 +1,6 @@
 /**
  * Runs Vitest, audits the run for leaked secrets and unrecorded credentials, and prints `N passed, N failed`.
- * Suite flags are listed in scripts/test/suites.ts. `--again` reruns failed files. Other arguments go to Vitest.
+ * Suite flags are listed in scripts/test/suites.ts. All other arguments go to Vitest.
  *
  * Invariants
  * 1. The summary is always the last line on standard output, and the exit code agrees with it.
@@ -17,26 +17,12 @@ import { createMemoryDirectory } from "./test/memory-disk.ts";
 import { TALLY_FILE } from "./test/reporter.ts";
 import { PRINTED_FOLDER, findLeaks } from "./test/secrets.ts";
 import { MEMORY_DISK_PROJECTS, type ProjectName, SUITE_FLAGS, needsDocker, selectProjects } from "./test/suites.ts";
-import {
-  EMPTY_TALLY,
-  type FailedFile,
-  type Tally,
-  add,
-  isSuccess,
-  parseTally,
-  tallyLine,
-  withExitCode,
-} from "./test/tally.ts";
+import { EMPTY_TALLY, type Tally, add, isSuccess, parseTally, tallyLine, withExitCode } from "./test/tally.ts";
 
 const VITEST = join(import.meta.dirname, "..", "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(import.meta.dirname, "test", "reporter.ts");
 
-/** More failed files than this are unlikely to be a timing problem. */
-const MAX_RERUN_FILES = 6;
-
-type RunResult = Tally & { readonly failedFiles: readonly FailedFile[] };
-
-async function runVitest(projects: readonly ProjectName[], args: readonly string[]): Promise<RunResult> {
+async function runVitest(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
   const memory = projects.every((name) => MEMORY_DISK_PROJECTS.includes(name)) ? createMemoryDirectory() : undefined;
   const directory = memory ?? mkdtempSync(join(tmpdir(), "cotal-run-"));
   const tallyFile = join(directory, "tally.json");
@@ -51,35 +37,13 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
     });
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => vitest.kill(signal));
     const { exitCode, signal } = await vitest;
-    const report = existsSync(tallyFile) ? readFileSync(tallyFile, "utf8") : undefined;
-    const reported = report === undefined ? undefined : parseTally(report);
-    const failedFiles = report === undefined ? [] : (JSON.parse(report) as RunResult).failedFiles;
+    const reported = existsSync(tallyFile) ? parseTally(readFileSync(tallyFile, "utf8")) : undefined;
     if (reported === undefined) console.log(`Vitest exited (${exitCode ?? signal}) without reporting results`);
     const tally = withExitCode(reported, exitCode ?? null);
-    return { ...tally, failedFiles, failed: tally.failed + reportLeaks(outputs) + reportUnrecorded(outputs) };
+    return { ...tally, failed: tally.failed + reportLeaks(outputs) + reportUnrecorded(outputs) };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
-}
-
-/**
- * With `--again`, reruns each failed file alone. One that then passes is counted as passed and reported as flaky.
- * Audit findings and unhandled errors of the first run remain failures.
- */
-async function runProjects(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
-  const { failedFiles, ...first } = await runVitest(
-    projects,
-    args.filter((arg) => arg !== "--again"),
-  );
-  if (!args.includes("--again") || failedFiles.length > MAX_RERUN_FILES) return first;
-  let tally = first;
-  for (const { file, passed, failed, skipped } of failedFiles) {
-    const second = await runVitest(projects, [file]);
-    if (!isSuccess(second)) continue;
-    console.log(`FLAKY, PASSED ONLY WHEN RERUN ALONE: ${file}`);
-    tally = add(add(tally, second), { passed: -passed, failed: -failed, skipped: -skipped });
-  }
-  return tally;
 }
 
 /** Prints the result of the secret scan and returns the number of findings. */
@@ -109,10 +73,10 @@ async function run(args: readonly string[]): Promise<Tally> {
     console.log(`COTAL_TEST_SEED=${process.env["COTAL_TEST_SEED"]}`);
   }
   const docker = projects.some(needsDocker) ? findDocker(process.cwd()) : undefined;
-  if (docker === undefined || docker.kind === "ready") return runProjects(projects, vitestArgs);
+  if (docker === undefined || docker.kind === "ready") return runVitest(projects, vitestArgs);
 
   const others = projects.filter((project) => !needsDocker(project));
-  const tally = others.length === 0 ? EMPTY_TALLY : await runProjects(others, vitestArgs);
+  const tally = others.length === 0 ? EMPTY_TALLY : await runVitest(others, vitestArgs);
   console.log(`THE CONTAINER SUITE DID NOT RUN: ${docker.reason}`);
   return add(tally, { ...EMPTY_TALLY, failed: docker.kind === "broken" ? 1 : 0 });
 }

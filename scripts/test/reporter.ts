@@ -13,9 +13,8 @@ export default class TallyReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
     const file = process.env[TALLY_FILE];
     if (file === undefined) throw new Error(`${TALLY_FILE} is not set; run npm test`);
-    const files = modules.map((module) => ({ ...tallyOf(module), file: module.moduleId }));
-    const total = files.reduce<Tally>(add, { passed: 0, failed: unhandled.length, skipped: 0 });
-    writeFileSync(file, JSON.stringify({ ...total, failedFiles: files.filter(({ failed }) => failed > 0) }));
+    const total = modules.map(tallyOf).reduce(add, { passed: 0, failed: unhandled.length, skipped: 0 });
+    writeFileSync(file, JSON.stringify(total));
   }
 }
 

@@ -2,8 +2,6 @@
 
 export type Tally = { readonly passed: number; readonly failed: number; readonly skipped: number };
 
-export type FailedFile = Tally & { readonly file: string };
-
 export const EMPTY_TALLY: Tally = { passed: 0, failed: 0, skipped: 0 };
 
 export function tallyLine({ passed, failed, skipped }: Tally): string {

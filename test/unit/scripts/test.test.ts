@@ -70,14 +70,6 @@ describe("npm test", () => {
     expect(result).toMatchObject({ last: "1 passed, 1 failed", exitCode: 1 });
   });
 
-  test("--again reports a flaky file, and a file that fails twice still fails the run", () => {
-    const flaky = `import { mkdirSync } from "node:fs"; test("a", () => { expect(() => mkdirSync("ran")).toThrow(); });`;
-    const broken = `test("a", () => { expect(1).toBe(2); });`;
-    const result = run(project({ "test/flaky.test.ts": flaky, "test/broken.test.ts": broken }), "--again");
-    expect(result.text.match(/FLAKY.*/g)).toEqual([expect.stringContaining("flaky.test.ts")]);
-    expect(result).toMatchObject({ last: "1 passed, 1 failed", exitCode: 1 });
-  });
-
   test("is a failure when no test ran", () => {
     const folder = project({ "test/a.test.ts": `test("a", () => {});` });
     expect(run(folder, "test/other.test.ts")).toMatchObject({ last: "0 passed, 0 failed", exitCode: 1 });
