@@ -23,7 +23,8 @@ Run cotal COMMAND --help for a command's options.`;
  * on standard output.
  */
 export async function run(args: readonly string[]): Promise<Exit> {
-  const json = args.includes("--json");
+  // After `--`, the word is message text.
+  const json = args.slice(0, args.includes("--") ? args.indexOf("--") : undefined).includes("--json");
   const program = createProgram(json);
   try {
     await addCommands(program, requestedName(program, args));

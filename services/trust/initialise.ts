@@ -158,7 +158,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<void> | void>> = {
   folders: () => names.map(spaceToken).forEach(linkFolders),
 };
 try {
-  const run = COMMANDS[commandName];
+  const run = Object.hasOwn(COMMANDS, commandName) ? COMMANDS[commandName] : undefined;
   if (run === undefined)
     throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces or folders");
   await withInitialiserLock(VOLUMES.state, run);

@@ -340,7 +340,7 @@ function nowSeconds(): number {
 async function main(): Promise<number> {
   const [command = "", ...rest] = process.argv.slice(2);
   try {
-    const run = COMMANDS[command];
+    const run = Object.hasOwn(COMMANDS, command) ? COMMANDS[command] : undefined;
     if (run === undefined)
       throw badRequest(`unknown command ${JSON.stringify(command)}`, `use one of ${Object.keys(COMMANDS).join(", ")}`);
     const string = { type: "string" } as const;

@@ -420,6 +420,11 @@ describe("scripting", () => {
     expect(json.items()).toEqual([{ kind: "error", code: "bad-request", message: matching(/./), next: matching(/./) }]);
   });
 
+  test("--json after -- is message text, so an error is still printed for people", async () => {
+    const { code, out, err } = await cli(["send", "--state", plane.state, "--as", "a.b", "general", "--", "--json"]);
+    expect({ code, out, err }).toEqual({ code: 2, out: "", err: matching(/cotal: bad-request/) });
+  });
+
   test("A.08: exits with 3 when the broker is unreachable", async () => {
     const ran = await plane.run("who", "--server", "127.0.0.1:1", "--json");
     expect([ran.code, ran.items()[0]?.["code"]]).toEqual([3, "unavailable"]);
