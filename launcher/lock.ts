@@ -7,14 +7,14 @@
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { livePlane } from "./plane-record.ts";
+import { runningPlane } from "./plane-record.ts";
 
 export type Lock = { readonly release: () => Promise<void> };
 
 /** Locks an existing state directory. Returns `undefined` if another process holds the lock. */
 export async function takeLock(state: string): Promise<Lock | undefined> {
   if (process.platform !== "linux") {
-    return livePlane(state) === undefined ? { release: () => Promise.resolve() } : undefined;
+    return runningPlane(state) === undefined ? { release: () => Promise.resolve() } : undefined;
   }
   const server = createServer((socket) => socket.destroy());
   const acquired = await new Promise<boolean>((resolve, reject) => {
@@ -30,7 +30,7 @@ export async function takeLock(state: string): Promise<Lock | undefined> {
 
 /** Tests the lock without taking it. */
 export function isLocked(state: string): Promise<boolean> {
-  if (process.platform !== "linux") return Promise.resolve(livePlane(state) !== undefined);
+  if (process.platform !== "linux") return Promise.resolve(runningPlane(state) !== undefined);
   return new Promise((resolve) => {
     const socket = connect({ path: lockName(state) });
     socket.once("connect", () => resolve(true));

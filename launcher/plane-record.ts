@@ -53,7 +53,7 @@ export function removePlane(state: string): void {
 }
 
 /** Returns the record only if its launcher is running. */
-export function livePlane(state: string): PlaneRecord | undefined {
+export function runningPlane(state: string): PlaneRecord | undefined {
   const record = readPlane(state);
   return record !== undefined && isAlive(record.launcher) ? record : undefined;
 }

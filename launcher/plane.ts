@@ -25,7 +25,7 @@ import type { Child } from "./child.ts";
 import { type Lock, takeLock } from "./lock.ts";
 import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
-import { liveChildren, livePlane, readPlane, removePlane } from "./plane-record.ts";
+import { liveChildren, runningPlane, readPlane, removePlane } from "./plane-record.ts";
 import { terminateProcess, ownIdentity } from "../shared/daemon/process-identity.ts";
 import { LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
@@ -97,7 +97,7 @@ export async function startPlane(options: PlaneOptions): Promise<Plane> {
 }
 
 export function alreadyRunningError(state: string): CotalError {
-  const plane = livePlane(state);
+  const plane = runningPlane(state);
   const where = plane === undefined ? "" : ` at ${plane.server} (process ${plane.launcher.pid})`;
   return new CotalError(ErrorCode.AlreadyExists, `a space is already running in ${state}${where}`, {
     outcome: Outcome.NotExecuted,

@@ -47,8 +47,8 @@ export function planePaths(state: string) {
     installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),
     /** The data directory of `cotal manager`. */
     remoteManager: (space: string, name: string) => join(state, "spaces", space, "remote", name),
-    /** The saved settings. Not to be confused with `record`, which describes the running processes. */
-    remembered: join(state, "plane.json"),
+    /** The port and auth mode chosen at the first start. */
+    savedSettings: join(state, "plane.json"),
   } as const;
 }
 
@@ -126,7 +126,7 @@ export type SavedPlaneSettings = z.infer<typeof SavedPlaneSettings>;
 
 /** Returns the settings saved by an earlier `cotal up`, if any. */
 export function readSavedSettings(state: string): SavedPlaneSettings | undefined {
-  const path = planePaths(state).remembered;
+  const path = planePaths(state).savedSettings;
   const text = readIfThere(path);
   if (text === undefined) return undefined;
   const parsed = SavedPlaneSettings.safeParse(parseJson(text));
@@ -136,8 +136,8 @@ export function readSavedSettings(state: string): SavedPlaneSettings | undefined
   });
 }
 
-export function writeSavedSettings(state: string, remembered: SavedPlaneSettings): void {
-  writePrivate(planePaths(state).remembered, JSON.stringify(remembered));
+export function writeSavedSettings(state: string, settings: SavedPlaneSettings): void {
+  writePrivate(planePaths(state).savedSettings, JSON.stringify(settings));
 }
 
 /**
@@ -145,9 +145,9 @@ export function writeSavedSettings(state: string, remembered: SavedPlaneSettings
  * starting any child.
  */
 export function sweepState(state: string): void {
-  const { run, remembered } = planePaths(state);
+  const { run, savedSettings } = planePaths(state);
   sweepStaged(run, () => true);
-  sweepStaged(state, (file) => file === basename(remembered));
+  sweepStaged(state, (file) => file === basename(savedSettings));
   const { auth } = trustPaths(state);
   for (const space of knownSpaces(state)) sweepStaged(auth(space), (file) => DEV_ISSUER_FILES.has(file));
 }

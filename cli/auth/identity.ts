@@ -17,7 +17,7 @@ import { readOrCreateUid, trustPaths } from "../../shared/trust/folder.ts";
 import { UsageError, argument } from "../exit.ts";
 import { withCredentialLock } from "./stored-credentials.ts";
 import { EVERY_CHANNEL, LOCAL_OWNER, mintInto, renewInto } from "./minting.ts";
-import { assertSpaceExists, operatorCredentials, withRail } from "../connection/operator.ts";
+import { assertSpaceExists, operatorCredentials, withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { OWN_ACTOR, isUserSpace, userCredentials } from "./sign-in.ts";
 import type { CommonOptions, Target } from "../connection/target.ts";
@@ -94,8 +94,8 @@ async function storedCredential(target: Target, actor: string, out: Output): Pro
       next: "ask the operator for one (cotal mint) and pass it with --creds FILE",
     });
   }
-  const minted = await withRail(target, operatorCredentials(target), (rail) =>
-    mintInto(rail, target, file, {
+  const minted = await withClient(target, operatorCredentials(target), (client) =>
+    mintInto(client, target, file, {
       profile: "agent",
       owner: LOCAL_OWNER,
       actor,
@@ -117,7 +117,7 @@ export async function renewIfExpiring(target: Target, file: string, nowSeconds: 
   const expires = parseCreds(text).view.expires ?? Number.POSITIVE_INFINITY;
   if (expires - nowSeconds > RENEW_SECONDS) return;
   try {
-    await withRail(target, operatorCredentials(target), (rail) => renewInto(rail, target, file, text));
+    await withClient(target, operatorCredentials(target), (client) => renewInto(client, target, file, text));
   } catch (thrown) {
     if (expires <= nowSeconds) throw thrown;
   }

@@ -18,7 +18,7 @@ import { readOrCreateKey, writePrivate } from "../../shared/trust/folder.ts";
 import type { CredentialView } from "../../shared/trust/jwt.ts";
 import { type SigningKey, keyFromSeed } from "../../shared/trust/keys.ts";
 import { agentsFolder, withCredentialLock, pendingFolder } from "./stored-credentials.ts";
-import type { Rail } from "../connection/operator.ts";
+import type { CommandClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 
 /** Owner label for credentials minted by `--as`. It stands for the user of this state directory. */
@@ -39,19 +39,29 @@ export type MintedFile = {
 type Request = Omit<MintArgs, "userKey">;
 
 /** Mints into `file`, which must not exist yet. */
-export async function mintInto(rail: Rail, target: Target, file: string, request: Request): Promise<MintedFile> {
+export async function mintInto(
+  client: CommandClient,
+  target: Target,
+  file: string,
+  request: Request,
+): Promise<MintedFile> {
   if (existsSync(file)) throw fileExistsError(file);
   if (!existsSync(dirname(file)) && !isInAgentsFolder(target, file)) throw missingFolderError(dirname(file));
   const pending = pendingKeyPath(target, file);
   const key = withCredentialLock(target, () => readOrCreateKey(pending, "user"));
-  const { jwt, ...minted } = await requestMint(rail, key, request);
+  const { jwt, ...minted } = await requestMint(client, key, request);
   withCredentialLock(target, () => createCredsFile(target, file, formatCreds(jwt, key)));
   rmSync(pending, { force: true });
   return { ...minted, file };
 }
 
 /** Replaces the JWT in `file`, whose content is `text`. Reusing the key preserves the actor's lifecycle. */
-export async function renewInto(rail: Rail, target: Target, file: string, text: string): Promise<MintedFile> {
+export async function renewInto(
+  client: CommandClient,
+  target: Target,
+  file: string,
+  text: string,
+): Promise<MintedFile> {
   const { view } = parseCreds(text);
   // An nkey user seed is `SU` and 56 base32 characters.
   const seed = /\bSU[A-Z2-7]{56}\b/.exec(text)?.[0] ?? "";
@@ -63,7 +73,7 @@ export async function renewInto(rail: Rail, target: Target, file: string, text: 
   };
   const readOnlyProfile = READ_ONLY_PROFILES.find((profile) => profile === view.profile);
   const { jwt, ...minted } = await requestMint(
-    rail,
+    client,
     key,
     readOnlyProfile === undefined ? agentRenewalRequest(view, identity) : { profile: readOnlyProfile, ...identity },
   );
@@ -84,8 +94,8 @@ function agentRenewalRequest(view: CredentialView, identity: Pick<Request, "owne
   };
 }
 
-async function requestMint(rail: Rail, key: SigningKey, request: Request) {
-  const { jwt, principal, uid, expires } = await rail.ask(
+async function requestMint(client: CommandClient, key: SigningKey, request: Request) {
+  const { jwt, principal, uid, expires } = await client.ask(
     ProvisionerCommand.Mint,
     { ...request, userKey: key.publicKey },
     MintAnswer,

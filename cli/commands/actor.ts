@@ -19,7 +19,7 @@ import {
 import { patternArgument } from "../messaging/channel-names.ts";
 import { Exit, UsageError, argument, parseCommaList, collectList } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import type { Item, Output } from "../output/output.ts";
 import { withProgressNotice } from "../output/progress-notice.ts";
 import { type Invocation, handle } from "../program.ts";
@@ -123,8 +123,8 @@ async function warnUnregistered(
     .flatMap((capability) => (capability?.kind === "endpoint" ? [capability.endpoint] : []));
   if (endpoints.length === 0) return;
   const target = getTarget();
-  const instances = await withRail(target, await adminCredentials(target, options, out), (rail) =>
-    rail.endpoints.endpoints(),
+  const instances = await withClient(target, await adminCredentials(target, options, out), (client) =>
+    client.endpoints.endpoints(),
   );
   const registered = new Set(instances.map(({ endpoint }) => endpoint));
   for (const endpoint of new Set(endpoints)) {
@@ -244,9 +244,9 @@ async function withActor<T>(
   const parsed = argument(() => parseWho(who));
   const credentials = await adminCredentials(target, options, out);
   const actorId = typeof parsed === "string" ? principal(await signedInOwner(target), parsed) : parsed;
-  return withRail(target, credentials, (rail) =>
+  return withClient(target, credentials, (client) =>
     withProgressNotice(out, SCAN_NOTICE, () =>
-      run(actorId, (command, args, replySchema) => rail.askAuth(command, args, replySchema, REVOKE_DEADLINE_MS)),
+      run(actorId, (command, args, replySchema) => client.askAuth(command, args, replySchema, REVOKE_DEADLINE_MS)),
     ),
   );
 }
@@ -295,12 +295,12 @@ async function listActors({ options, out, target: getTarget }: Invocation<ListOp
   }
   assertUsesSignIn(target);
   const credentials = await adminCredentials(target, options, out);
-  await withRail(target, credentials, async (rail) => {
+  await withClient(target, credentials, async (client) => {
     let cursor: number | undefined;
     const actors: PublicActor[] = [];
     do {
       const args = { ...(owner === undefined ? {} : { owner }), ...(cursor === undefined ? {} : { cursor }) };
-      const page: z.infer<typeof ActorListAnswer> = await rail.askAuth(AuthCommand.ActorList, args, ActorListAnswer);
+      const page: z.infer<typeof ActorListAnswer> = await client.askAuth(AuthCommand.ActorList, args, ActorListAnswer);
       for (const actor of page.actors) out.item(toJson("actor", actor));
       for (const key of page.unreadable) {
         out.notice({ kind: "notice", about: "unreadable", key }, `Skipped unreadable ledger row ${oneLine(key)}.`);

@@ -7,7 +7,7 @@ import { type Anchor, AnchorRole, AnchorSpec } from "../../shared/protocol/signe
 import { keyIdOf } from "../../shared/trust/artifacts.ts";
 import { keyFromSeed, newKey } from "../../shared/trust/keys.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { UsageError, collectList } from "../exit.ts";
 import { lifetimeOption } from "../json-argument.ts";
 import { examples } from "../output/help.ts";
@@ -69,7 +69,7 @@ function stateOf({ revokedAt, validTo }: Anchor): string {
 
 async function list({ options, out, target }: Invocation<ListOptions>, keyId?: string): Promise<void> {
   const credentials = await adminCredentials(target(), options, out, {});
-  const all = await withRail(target(), credentials, (rail) => anchorsOf(rail).list());
+  const all = await withClient(target(), credentials, (client) => anchorsOf(client).list());
   const shown = all.filter((anchor) => (keyId ? anchor.keyId === keyId : options.all || stateOf(anchor) === "active"));
   if (keyId && shown.length === 0)
     throw notExecuted(ErrorCode.NotFound, `there is no anchor ${keyId}`, "see cotal anchor list");
@@ -102,7 +102,7 @@ async function add({ options, out, target }: Invocation<AddOptions>): Promise<vo
   });
   if (spec === undefined)
     throw new UsageError(`invalid ${String(error.issues[0]?.path[0])}: ${error.issues[0]?.message}`);
-  const anchor = await withRail(target(), credentials, (rail) => anchorsOf(rail).add(spec));
+  const anchor = await withClient(target(), credentials, (client) => anchorsOf(client).add(spec));
   out.item(
     { kind: "anchor", ...anchor },
     `Added anchor ${anchor.keyId}, valid until ${isoTimestamp(anchor.validTo * 1000)}.`,
@@ -118,6 +118,6 @@ function readOrCreateKey(file: string | undefined): string {
 }
 
 async function revoke({ out, target }: Invocation<object>, keyId = ""): Promise<void> {
-  const anchor = await withRail(target(), operatorCredentials(target()), (rail) => anchorsOf(rail).revoke(keyId));
+  const anchor = await withClient(target(), operatorCredentials(target()), (client) => anchorsOf(client).revoke(keyId));
   out.item({ kind: "anchor", ...anchor }, `Revoked anchor ${anchor.keyId}.`);
 }

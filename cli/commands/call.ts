@@ -12,7 +12,7 @@ import { AuthzMode } from "../../shared/protocol/endpoint/grammar.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { jsonArgument, durationOption } from "../json-argument.ts";
-import { type Rail, withRail } from "../connection/operator.ts";
+import { type CommandClient, withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { indented, oneLine } from "../output/text.ts";
@@ -78,7 +78,7 @@ const MODES = Object.values(AuthzMode).filter((mode) => mode !== AuthzMode.Self)
 async function withEndpoint<T>(
   { options, out, target }: Invocation<RequestOptions>,
   name: string,
-  run: (rail: Rail, endpoint: string, args: unknown, commandOptions: CommandOptions) => Promise<T>,
+  run: (client: CommandClient, endpoint: string, args: unknown, commandOptions: CommandOptions) => Promise<T>,
 ): Promise<T> {
   const endpoint = endpointName(name);
   const args = await jsonArgument("--args", options.args);
@@ -90,7 +90,7 @@ async function withEndpoint<T>(
     ...(deadline === undefined ? {} : { deadlineMs: deadline }),
     ...(callTarget === undefined ? {} : { target: callTarget }),
   };
-  return withRail(location, credentials, (rail) => run(rail, endpoint, args, commandOptions));
+  return withClient(location, credentials, (client) => run(client, endpoint, args, commandOptions));
 }
 
 export function parseTarget({ target, uid, mode }: RequestOptions): CallTarget | undefined {
@@ -113,8 +113,8 @@ export function parseTarget({ target, uid, mode }: RequestOptions): CallTarget |
 
 async function runCall(invocation: Invocation<CallOptions>, name = "", command = ""): Promise<void> {
   const { instance, retry = false } = invocation.options;
-  const { data, ...responder } = await withEndpoint(invocation, name, (rail, endpoint, args, commandOptions) =>
-    rail.endpoints.call(endpoint, command, args, {
+  const { data, ...responder } = await withEndpoint(invocation, name, (client, endpoint, args, commandOptions) =>
+    client.endpoints.call(endpoint, command, args, {
       ...commandOptions,
       retry,
       ...(instance === undefined ? {} : { instance }),
@@ -126,8 +126,8 @@ async function runCall(invocation: Invocation<CallOptions>, name = "", command =
 
 async function runCast(invocation: Invocation<InstanceOptions>, name = "", command = ""): Promise<void> {
   const { instance } = invocation.options;
-  await withEndpoint(invocation, name, (rail, endpoint, args, commandOptions) =>
-    rail.endpoints.cast(endpoint, command, args, {
+  await withEndpoint(invocation, name, (client, endpoint, args, commandOptions) =>
+    client.endpoints.cast(endpoint, command, args, {
       ...commandOptions,
       ...(instance === undefined ? {} : { instance }),
     }),
@@ -137,8 +137,8 @@ async function runCast(invocation: Invocation<InstanceOptions>, name = "", comma
 
 async function runScatter(invocation: Invocation<RequestOptions>, name = "", command = ""): Promise<Exit> {
   const { out } = invocation;
-  const result = await withEndpoint(invocation, name, (rail, endpoint, args, { deadlineMs, target }) =>
-    rail.endpoints.scatter(endpoint, command, args, {
+  const result = await withEndpoint(invocation, name, (client, endpoint, args, { deadlineMs, target }) =>
+    client.endpoints.scatter(endpoint, command, args, {
       ...(deadlineMs === undefined ? {} : { deadlineMs }),
       ...(target === undefined ? {} : { target }),
     }),

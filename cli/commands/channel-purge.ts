@@ -6,7 +6,7 @@ import { View } from "../../shared/protocol/endpoint/views.ts";
 import { channelArgument } from "../messaging/channel-names.ts";
 import { UsageError } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { plural } from "../output/text.ts";
 
@@ -29,8 +29,8 @@ async function channelPurge({ options, out, target: getTarget }: Invocation<Purg
   }
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, { view: View.ChannelPurger });
-  const { removed } = await withRail(target, credentials, (rail) =>
-    rail.ask(ProvisionerCommand.ChannelPurge, { channel }, PurgeAnswer),
+  const { removed } = await withClient(target, credentials, (client) =>
+    client.ask(ProvisionerCommand.ChannelPurge, { channel }, PurgeAnswer),
   );
   out.item({ kind: "purged", channel, removed }, `Deleted ${plural(removed, "message")} from #${channel}.`);
   if (removed > 0) out.note("Copies already in members' inboxes are not deleted.");

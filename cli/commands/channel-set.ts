@@ -6,7 +6,7 @@ import { ChannelSetAnswer } from "../../shared/protocol/api/provisioner-shapes.t
 import { View } from "../../shared/protocol/endpoint/views.ts";
 import { channelArgument } from "../messaging/channel-names.ts";
 import { UsageError, argument } from "../exit.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { type Invocation, handle } from "../program.ts";
 import { registerChannelPurge } from "./channel-purge.ts";
@@ -64,8 +64,8 @@ async function channelSet({ options, out, target: getTarget }: Invocation<SetOpt
   }
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, { view: View.ChannelWriter });
-  const { config } = await withRail(target, credentials, (rail) =>
-    rail.ask(
+  const { config } = await withClient(target, credentials, (client) =>
+    client.ask(
       ProvisionerCommand.ChannelSet,
       { ...(channel === undefined ? {} : { channel }), change },
       ChannelSetAnswer,

@@ -10,7 +10,7 @@ import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import { type ChannelConfig, effectiveConfig } from "../../shared/protocol/chat/channel-config.ts";
 import { DurableListAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { type Rail, withRail } from "../connection/operator.ts";
+import { type CommandClient, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { activeMemberships } from "../messaging/memberships.ts";
 import type { CommonOptions } from "../connection/target.ts";
@@ -28,8 +28,8 @@ export function registerChannels(program: Command): void {
 async function channels({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, {});
-  const [{ defaults, channels: registered }, joined] = await withRail(target, credentials, (rail) =>
-    Promise.all([rail.reads.channels(), joinedPatterns(rail, options)]),
+  const [{ defaults, channels: registered }, joined] = await withClient(target, credentials, (client) =>
+    Promise.all([client.reads.channels(), joinedPatterns(client, options)]),
   );
   const sorted = registered.toSorted((a, b) => (a.channel < b.channel ? -1 : 1));
   const known = new Set(sorted.map(({ channel }) => channel));
@@ -77,11 +77,11 @@ async function channels({ options, out, target: getTarget }: Invocation<object>)
 }
 
 /** The caller's durable memberships, or `undefined` if the caller cannot have any. */
-async function joinedPatterns(rail: Rail, { as, creds }: CommonOptions): Promise<string[] | undefined> {
+async function joinedPatterns(client: CommandClient, { as, creds }: CommonOptions): Promise<string[] | undefined> {
   if (as === undefined && creds === undefined) return undefined;
   const joined: string[] = [];
   try {
-    const readPage = (args: object) => rail.askDelivery(DeliveryCommand.DurableList, args, DurableListAnswer);
+    const readPage = (args: object) => client.askDelivery(DeliveryCommand.DurableList, args, DurableListAnswer);
     for await (const { channel } of activeMemberships(readPage)) joined.push(channel);
   } catch (thrown) {
     // Observers and open spaces have no durable memberships.

@@ -84,7 +84,7 @@ function openPrivately(link: string): void {
 }
 
 async function operatorReport(target: Target): Promise<OperatorReport> {
-  const { findings, notes = [] } = await diagnose(target, !target.isNamed);
+  const { findings, notes = [] } = await diagnose(target, !target.hasExplicitServer);
   try {
     const { members, queues } = await readAsOperator(target, operatorCredentials(target), undefined);
     const behind = members.filter(({ tiers }) => tiers.some(isWaiting)).slice(0, MAX_BACKLOGS);

@@ -14,7 +14,7 @@ import { trustPaths } from "../../shared/trust/folder.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { storedIdentities, resolveWithStoredFallback } from "../auth/stored-identities.ts";
-import { type Rail, operatorCredentials, withRail } from "../connection/operator.ts";
+import { type CommandClient, operatorCredentials, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { readFullRoster } from "../messaging/roster.ts";
 import { isOwnSpace } from "../auth/sign-in.ts";
@@ -35,16 +35,16 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
   if (!existsSync(trustPaths(target.state).operatorKey)) throw missingOperatorKey(target.state);
   const credentials = await adminCredentials(target, options, out);
   if (isOwnSpace(target)) throw signInSpaceError(target.space);
-  await withRail(target, credentials, async (rail) => {
-    const agent = await resolveAgent(target, rail, who);
-    const operation = await rail.ask(ProvisionerCommand.Deprovision, agent, DeprovisionAnswer);
+  await withClient(target, credentials, async (client) => {
+    const agent = await resolveAgent(target, client, who);
+    const operation = await client.ask(ProvisionerCommand.Deprovision, agent, DeprovisionAnswer);
     const { principal, uid, opId, users } = operation;
     out.note(`Revoked ${principal} in the ledger.`);
     if (users.length > 0) {
       await revokeAtBroker(target, users);
       out.note(`Revoked ${plural(users.length, "key")} at the broker and closed the agent's connections.`);
     }
-    await complete(target, rail, principal, { ...agent, uid, opId });
+    await complete(target, client, principal, { ...agent, uid, opId });
     const removed = deleteStoredCredentials(target, principal);
     out.item(
       { kind: "deprovisioned", principal, uid, credentials: users.length, removed },
@@ -55,12 +55,12 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
 }
 
 /** Resolves a name or `owner.actor`. The owner may be the label used at mint time. */
-async function resolveAgent(target: Target, rail: Rail, who: string): Promise<Principal> {
+async function resolveAgent(target: Target, client: CommandClient, who: string): Promise<Principal> {
   const dot = who.lastIndexOf(".");
   const [owner, actor] = [who.slice(0, Math.max(dot, 0)), who.slice(dot + 1)];
   if (OWNER_LABEL.test(owner) && PRINCIPAL_TOKEN.test(actor)) return { owner, actor };
   return resolveWithStoredFallback(target, who, () =>
-    resolveFromRoster(who, async () => [...(await readFullRoster(rail.reads)).entries]),
+    resolveFromRoster(who, async () => [...(await readFullRoster(client.reads)).entries]),
   );
 }
 
@@ -69,15 +69,15 @@ async function revokeAtBroker({ state, space, server }: Target, users: readonly 
 }
 
 /** Deletes the agent's data. An operator that has just revoked itself is disconnected, and needs a new credential. */
-async function complete(target: Target, rail: Rail, principal: string, args: object): Promise<void> {
-  if (principal !== dotForm(rail.me)) {
-    await rail.ask(ProvisionerCommand.DeprovisionComplete, args, Done);
+async function complete(target: Target, client: CommandClient, principal: string, args: object): Promise<void> {
+  if (principal !== dotForm(client.me)) {
+    await client.ask(ProvisionerCommand.DeprovisionComplete, args, Done);
     return;
   }
   const { state, space, server } = target;
   // Running `space` again on an existing space replaces the operator's revoked credential.
   await runTrust(TrustCommand.Space, { state, space, server });
-  await withRail(target, operatorCredentials(target), (newConnection) =>
+  await withClient(target, operatorCredentials(target), (newConnection) =>
     newConnection.ask(ProvisionerCommand.DeprovisionComplete, args, Done),
   );
 }

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { ProvisionerCommand } from "../../shared/grants/commands.ts";
 import { EndpointAssignAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { endpointName } from "./endpoints.ts";
 import { examples } from "../output/help.ts";
@@ -25,8 +25,8 @@ export function registerEndpoint(program: Command): void {
 async function assign({ options, out, target: getTarget }: Invocation<AssignOptions>, name = ""): Promise<void> {
   const target = getTarget();
   const args = { endpoint: endpointName(name), owner: options.owner };
-  const assigned = await withRail(target, operatorCredentials(target), (rail) =>
-    rail.ask(ProvisionerCommand.EndpointAssign, args, EndpointAssignAnswer),
+  const assigned = await withClient(target, operatorCredentials(target), (client) =>
+    client.ask(ProvisionerCommand.EndpointAssign, args, EndpointAssignAnswer),
   );
   out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${options.owner}.`);
   out.note("To let an actor serve it, pass --capability serve to cotal mint or cotal actor grant.");

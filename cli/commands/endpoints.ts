@@ -6,7 +6,7 @@ import { endpointToken } from "../../shared/protocol/endpoint/grammar.ts";
 import type { ListedEndpoint } from "../../shared/protocol/api/reads-shapes.ts";
 import { argument } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { indented, oneLine, table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
@@ -43,7 +43,7 @@ async function endpoints({ options, out, target: getTarget }: Invocation<object>
   const target = getTarget();
   const filter = name === undefined ? undefined : endpointName(name);
   const credentials = await adminCredentials(target, options, out, {});
-  const instances = await withRail(target, credentials, (rail) => rail.endpoints.endpoints(filter));
+  const instances = await withClient(target, credentials, (client) => client.endpoints.endpoints(filter));
   if (out.json) for (const entry of instances) out.item({ kind: "endpoint", ...entry });
   else if (instances.length === 0) out.item({ kind: "endpoints" }, "No endpoints are registered.");
   else out.item({ kind: "endpoints" }, ...table([["endpoint", "state", "epoch", "instance"], ...instances.map(row)]));
@@ -61,7 +61,7 @@ async function describe(
   const target = getTarget();
   const endpoint = endpointName(name);
   const credentials = await adminCredentials(target, options, out, {});
-  await withRail(target, credentials, async (rail) => {
+  await withClient(target, credentials, async (client) => {
     if (command !== undefined) {
       const {
         command: document,
@@ -69,7 +69,7 @@ async function describe(
         output,
         by: responder,
         registrationRevision,
-      } = await rail.endpoints.resolve(endpoint, command);
+      } = await client.endpoints.resolve(endpoint, command);
       const [inputSchemas, outputSchemas] = [input, output].map(schemasOf);
       out.item(
         {
@@ -87,7 +87,7 @@ async function describe(
       );
       return;
     }
-    const { descriptor, by: responder } = await rail.endpoints.describe(endpoint);
+    const { descriptor, by: responder } = await client.endpoints.describe(endpoint);
     const { commands, clusters, registrationRevision } = descriptor;
     const sorted = commands.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     out.item(

@@ -9,7 +9,7 @@ import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { agentSessionOptions } from "../agents/connect.ts";
 import { exchangeUrl } from "../auth/login-file.ts";
 import { exchangeAt, loginOf } from "../auth/sign-in.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { withSession } from "../connection/session.ts";
 import type { Target } from "../connection/target.ts";
 import { DOCKER_DEFAULTS, type DockerOptions, containerName, dockerProvider } from "../environments/docker.ts";
@@ -75,7 +75,7 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
     options;
   if (network === "host") out.note("The container shares this machine's network, including its loopback ports.");
   const provider = providerOf(target, { ...options, network });
-  const { id, expires } = await withRail(target, operatorCredentials(target), ({ call }) =>
+  const { id, expires } = await withClient(target, operatorCredentials(target), ({ call }) =>
     withSession(sessionOptions, (session) => {
       const { space, principal } = session.me;
       const access = { space, server, exchange, plaintext: exchange.startsWith("http:"), owner: principal.owner };
@@ -105,7 +105,7 @@ async function remove({ out, target }: Invocation<object>, wanted = ""): Promise
   if (others.length > 0) throw new UsageError(`several environments have an agent named ${wanted}`, { next });
   // Connects only for the call, so that the container is deleted even if the space is down.
   const call: EnvironmentHost["call"] = (...args) =>
-    withRail(target(), operatorCredentials(target()), (rail) => rail.call(...args));
+    withClient(target(), operatorCredentials(target()), (client) => client.call(...args));
   await removeEnvironment({ provider, call }, found);
   out.item({ kind: "environment-removed", id: found.id }, `Removed ${found.id}.`);
 }

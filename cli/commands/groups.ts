@@ -6,7 +6,7 @@ import { GroupsSetAnswer } from "../../shared/protocol/api/provisioner-shapes.ts
 import { MAX_GROUPS } from "../../shared/protocol/ledger/member-rows.ts";
 import { wholeNumber } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { plural } from "../output/text.ts";
 
@@ -21,8 +21,8 @@ export function registerGroups(program: Command): void {
 async function showGroups({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
-  const { wanted, inForce, state } = await withRail(target, credentials, (rail) =>
-    rail.askDelivery(DeliveryCommand.GroupsShow, {}, GroupsShowAnswer),
+  const { wanted, inForce, state } = await withClient(target, credentials, (client) =>
+    client.askDelivery(DeliveryCommand.GroupsShow, {}, GroupsShowAnswer),
   );
   const item = { kind: "groups", wanted, inForce, state } as const;
   // `changed` means that no change is in progress: the number in force is the one that was requested.
@@ -34,8 +34,8 @@ async function setGroups({ options, out, target: getTarget }: Invocation<object>
   const args = { groups: wholeNumber("<n>", 1, MAX_GROUPS)(count) };
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
-  const { wanted, before } = await withRail(target, credentials, (rail) =>
-    rail.ask(ProvisionerCommand.GroupsSet, args, GroupsSetAnswer),
+  const { wanted, before } = await withClient(target, credentials, (client) =>
+    client.ask(ProvisionerCommand.GroupsSet, args, GroupsSetAnswer),
   );
   out.item(
     { kind: "groups-set", wanted, before },

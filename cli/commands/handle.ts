@@ -11,7 +11,7 @@ import {
 import { readStdinText, readTextFile } from "../../shared/files/text.ts";
 import { type HandleCommand, type HandleGrant, MAX_CHAIN_BYTES } from "../../shared/protocol/signed/handles.ts";
 import { memberCredentials } from "../auth/identity.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { withSession } from "../connection/session.ts";
 import { requireUserAuth } from "../connection/target.ts";
 import { UsageError, collectList } from "../exit.ts";
@@ -226,7 +226,7 @@ async function revoke(invocation: Invocation<{ readonly operator?: boolean }>, s
   const text = isId ? source : await readHandle(source);
   const id = isId ? source : inspectHandle(text).id;
   if (options.operator === true)
-    await withRail(target(), operatorCredentials(target()), (rail) => revokeHandle(rail.call, text));
+    await withClient(target(), operatorCredentials(target()), (client) => revokeHandle(client.call, text));
   else await withHandles(invocation, (handles) => handles.revoke(text));
   out.item({ kind: "revoked", id }, `Revoked ${id} and every handle derived from it.`);
 }

@@ -11,7 +11,7 @@ import {
 } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { UsageError, argument, wholeNumber } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { oneLine, plural, table } from "../output/text.ts";
@@ -39,8 +39,8 @@ export function registerLimits(program: Command): void {
 
 async function showLimits({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
-  const answer = await withRail(target, await adminCredentials(target, options, out), (rail) =>
-    rail.ask(ProvisionerCommand.LimitsShow, {}, LimitsAnswer),
+  const answer = await withClient(target, await adminCredentials(target, options, out), (client) =>
+    client.ask(ProvisionerCommand.LimitsShow, {}, LimitsAnswer),
   );
   printLimits(out, answer);
 }
@@ -60,10 +60,10 @@ async function setLimit({ options, out, target: getTarget }: Invocation<SetOptio
       : { maxPerSubject: count === "none" ? null : wholeNumber("--count", 1, 1_000_000_000)(count) }),
   };
   const target = getTarget();
-  return withRail(target, await adminCredentials(target, options, out), async (rail) => {
+  return withClient(target, await adminCredentials(target, options, out), async (client) => {
     if (options.dryRun !== true)
-      return printLimits(out, await rail.ask(ProvisionerCommand.LimitsSet, args, LimitsAnswer));
-    printPreview(out, await rail.ask(ProvisionerCommand.LimitsPreview, args, LimitsPreviewAnswer));
+      return printLimits(out, await client.ask(ProvisionerCommand.LimitsSet, args, LimitsAnswer));
+    printPreview(out, await client.ask(ProvisionerCommand.LimitsPreview, args, LimitsPreviewAnswer));
   });
 }
 

@@ -20,7 +20,7 @@ import { readOrCreateUid } from "../../shared/trust/folder.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { exchangeUrl } from "../auth/login-file.ts";
 import { OWN_ACTOR, exchangeAt, isUserSpace, loginOf, noSignInError, userCredentials } from "../auth/sign-in.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { UsageError, wholeNumber } from "../exit.ts";
 import { runManagerProcess } from "../manager/process.ts";
 import {
@@ -151,7 +151,7 @@ async function platform({ options, out, target }: Invocation<PlatformOptions>): 
 async function ask({ options, out, target }: Invocation<object>, command: string, args: object): Promise<unknown> {
   addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
   const credentials = await adminCredentials(target(), options, out, {});
-  const reply = await withRail(target(), credentials, ({ call }) =>
+  const reply = await withClient(target(), credentials, ({ call }) =>
     call(EndpointName.Manager, command, args, { deadlineMs: AUTHORITY_DEADLINE_MS }),
   );
   return reply.data;

@@ -96,7 +96,7 @@ function serverCommand({ as, creds, role, server }: McpOptions, target: Target):
     role,
     state: resolve(target.state),
     space: target.space === DEFAULT_SPACE ? undefined : target.space,
-    server: target.isNamed ? (server ?? target.server) : undefined,
+    server: target.hasExplicitServer ? (server ?? target.server) : undefined,
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]));
   return { command: process.execPath, args: [realpathSync(process.argv[1] ?? ""), "mcp", ...args] };

@@ -11,7 +11,7 @@ import { patternArgument } from "../messaging/channel-names.ts";
 import { UsageError, argument, parseCommaList, collectList } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { DEFAULT_CHANNELS, mintInto } from "../auth/minting.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { isUserSpace } from "../auth/sign-in.ts";
 import { table } from "../output/text.ts";
@@ -97,8 +97,8 @@ async function mint({ options, out, target: getTarget }: Invocation<MintOptions>
   };
   const file =
     options.out === undefined ? trustPaths(target.state).agentCreds(target.space, actor) : resolve(options.out);
-  const minted = await withRail(target, await adminCredentials(target, options, out), (rail) =>
-    mintInto(rail, target, file, {
+  const minted = await withClient(target, await adminCredentials(target, options, out), (client) =>
+    mintInto(client, target, file, {
       profile,
       owner: options.owner,
       actor,

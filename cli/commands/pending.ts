@@ -20,7 +20,7 @@ import type { Credentials } from "../../shared/client/auth/identity.ts";
 import { ago, isoTimestamp, withIsoTimestamps } from "../output/time.ts";
 import { UsageError } from "../exit.ts";
 import { adminCredentials, isOperator } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { withSession } from "../connection/session.ts";
@@ -76,7 +76,7 @@ export async function readAsOperator(
   who: string | undefined,
 ): Promise<Report> {
   const address = who === undefined ? undefined : parseDotForm(who);
-  return withRail(target, credentials, async (rail) => {
+  return withClient(target, credentials, async (client) => {
     const members: MemberPending[] = [];
     const queues: TierPending[] = [];
     let rolesLeft = NO_OMITTED_ROLES;
@@ -84,7 +84,7 @@ export async function readAsOperator(
     let page: PendingAnswer;
     do {
       const args = { ...(address === undefined ? {} : { of: address }), ...(cursor === undefined ? {} : { cursor }) };
-      page = await rail.askDelivery(DeliveryCommand.Pending, args, PendingAnswer);
+      page = await client.askDelivery(DeliveryCommand.Pending, args, PendingAnswer);
       members.push(...page.members.filter((member) => address !== undefined || matchesName(member, who)));
       if (who === undefined) {
         queues.push(...(page.queues ?? []));

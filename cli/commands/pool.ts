@@ -5,7 +5,7 @@ import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { writeToken } from "../../shared/protocol/endpoint/forms.ts";
 import type { PoolInfo } from "../../shared/protocol/pool/commands.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { argument } from "../exit.ts";
 import { examples } from "../output/help.ts";
 import type { Output } from "../output/output.ts";
@@ -28,7 +28,7 @@ async function show({ options, out, target }: Invocation<object>, endpoint?: str
   if (pool) argument(() => writeToken("pool", pool));
   const args = endpoint ? { endpoint: endpointName(endpoint), pool: pool || undefined, items: LISTED_ITEMS } : {};
   const credentials = await adminCredentials(target(), options, out, {});
-  const pools = await withRail(target(), credentials, ({ call }) => readPools(call, args));
+  const pools = await withClient(target(), credentials, ({ call }) => readPools(call, args));
   if (pools.length === 0) {
     if (!endpoint) return out.note("No work pools. Declare one with definePool.");
     throw notExecuted(ErrorCode.NotFound, `${endpoint} has no ${pool ? `pool ${pool}` : "pools"}`, "see cotal pool");

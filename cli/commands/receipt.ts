@@ -8,7 +8,7 @@ import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { parseJson } from "../../shared/protocol/base/json.ts";
 import { Anchor } from "../../shared/protocol/signed/anchors.ts";
 import { memberCredentials } from "../auth/identity.ts";
-import { withRail } from "../connection/operator.ts";
+import { withClient } from "../connection/operator.ts";
 import { UsageError } from "../exit.ts";
 import { jsonArgument } from "../json-argument.ts";
 import { examples } from "../output/help.ts";
@@ -61,7 +61,9 @@ async function verify({ options, out, target: getTarget }: Invocation<VerifyOpti
   const target = getTarget();
   const anchor =
     options.anchor === undefined
-      ? await withRail(target, await memberCredentials(target, options, out), (rail) => anchorsOf(rail).get(keyId))
+      ? await withClient(target, await memberCredentials(target, options, out), (client) =>
+          anchorsOf(client).get(keyId),
+        )
       : readAnchors(options.anchor).findLast((candidate) => candidate.keyId === keyId);
   const [args, result] = [await jsonArgument("--args", options.args), await jsonArgument("--result", options.result)];
   const receipt = verifyReceipt(text, anchor, { space: target.space, args, result });

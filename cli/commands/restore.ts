@@ -18,7 +18,7 @@ import { readCredsFile } from "../../shared/trust/creds.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { withBroker } from "../../launcher/broker-only.ts";
 import { takeLock } from "../../launcher/lock.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { DEFAULT_PORT, readSavedSettings, writeSavedSettings } from "../../launcher/state-folder.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { diagnose } from "../doctor/diagnosis.ts";
@@ -67,7 +67,7 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   const lock = await takeLock(trustPaths(state).spaces);
   if (lock === undefined) throw restoreInProgress(state);
   try {
-    if (options.server !== undefined || livePlane(state) !== undefined) {
+    if (options.server !== undefined || runningPlane(state) !== undefined) {
       printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
       if (!options.wait) return Exit.Done;
       return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);

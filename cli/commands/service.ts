@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { type Services, servicesOf } from "../../shared/client/user-services/services.ts";
 import { memberCredentials } from "../auth/identity.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { collectList } from "../exit.ts";
 import { examples } from "../output/help.ts";
 import { tableWithHeader } from "../output/text.ts";
@@ -21,7 +21,7 @@ export function registerService(program: Command): void {
       .command(usage)
       .description(description)
       .option("--operator", "use the operator's credential, for any owner's service");
-  handle(add("list", "List your services and proposals."), list);
+  handle(add("list", "List your services, including those that await your approval."), list);
   handle(
     add("allow <endpoint> <actor>", "Let one of your actors, or OWNER.ACTOR, call a service.").option(
       "--command <names>",
@@ -47,8 +47,10 @@ async function withServices<T>(
 ): Promise<T> {
   const target = getTarget();
   const credentials = options.operator ? operatorCredentials(target) : await memberCredentials(target, options, out);
-  return withRail(target, credentials, (rail) =>
-    run(servicesOf(rail), (actor) => (actor.includes(".") || options.operator ? actor : `${rail.me.owner}.${actor}`)),
+  return withClient(target, credentials, (client) =>
+    run(servicesOf(client), (actor) =>
+      actor.includes(".") || options.operator ? actor : `${client.me.owner}.${actor}`,
+    ),
   );
 }
 

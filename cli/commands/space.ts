@@ -1,15 +1,15 @@
 /** `cotal space`: adds a space to a broker, or shows a space's settings. */
 import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { assertSurvivesSanitizing } from "../../shared/protocol/base/channels.ts";
+import { assertHasLetterOrDigit } from "../../shared/protocol/base/channels.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { storedAuthMode } from "../../shared/trust/space-file.ts";
 import { argument } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { type Rail, withRail } from "../connection/operator.ts";
+import { type CommandClient, withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { waitForSpace } from "../connection/wait-for-space.ts";
@@ -43,10 +43,10 @@ async function addSpace({ options, out, target: getTarget }: Invocation<AddOptio
   const auth = options.open === true ? "open" : (options.auth ?? target.auth ?? "user");
   // Without --auth, an existing space keeps its mode.
   const isNew = storedAuthMode(target.state, space) === undefined;
-  if (isNew) argument(() => assertSurvivesSanitizing(name));
+  if (isNew) argument(() => assertHasLetterOrDigit(name));
   const authField = options.auth === undefined && !isNew ? {} : { auth };
   assertCompatibleMode(target, auth);
-  if (livePlane(target.state) === undefined && !target.isNamed) {
+  if (runningPlane(target.state) === undefined && !target.hasExplicitServer) {
     throw notExecuted(ErrorCode.Unavailable, `no space is running in ${target.state}`, "start it with cotal up");
   }
   await runTrust(TrustCommand.Space, { state: target.state, space, server: target.server, ...authField });
@@ -86,10 +86,10 @@ function assertCompatibleMode({ auth: brokerAuth, state }: Target, auth: AuthMod
 async function showSpace({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, {});
-  printSettings(out, await withRail(target, credentials, ({ reads }) => reads.space()));
+  printSettings(out, await withClient(target, credentials, ({ reads }) => reads.space()));
 }
 
-function printSettings(out: Output, { settings }: Awaited<ReturnType<Rail["reads"]["space"]>>): void {
+function printSettings(out: Output, { settings }: Awaited<ReturnType<CommandClient["reads"]["space"]>>): void {
   const { space, auth, replicas, groups, daemons, limits } = settings;
   out.item(
     { kind: "space", ...settings },

@@ -5,7 +5,7 @@ import { readTextFile } from "../../shared/files/text.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import type { TraitStatus } from "../../shared/protocol/signed/trait-contract.ts";
 import { keyFromSeed } from "../../shared/trust/keys.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { examples } from "../output/help.ts";
 import { oneLine, tableWithHeader } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";
@@ -33,7 +33,7 @@ export function registerTrait(program: Command): void {
 
 function withTraits<T>({ target: getTarget }: Invocation<object>, run: (traits: Traits) => Promise<T>): Promise<T> {
   const target = getTarget();
-  return withRail(target, operatorCredentials(target), ({ call }) => run(traitsOf({ call, me: target })));
+  return withClient(target, operatorCredentials(target), ({ call }) => run(traitsOf({ call, me: target })));
 }
 
 const valueText = ({ value }: TraitStatus): string => oneLine(JSON.stringify(value));

@@ -6,7 +6,7 @@ import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
 import { startInBackground } from "../../launcher/background.ts";
 import type { PlaneEvent, PlaneInfo } from "../../launcher/events.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { alreadyRunningError } from "../../launcher/plane.ts";
 import { runPlane } from "../../launcher/run-plane.ts";
 import { defaultState } from "../../launcher/state-folder.ts";
@@ -100,7 +100,7 @@ function parseAuthMode({ auth, open }: UpOptions): AuthMode | undefined {
 
 /** Makes `--detach` idempotent: returns the running space if it matches the options, and throws if it does not. */
 function findRunning(launchOptions: Parameters<typeof startInBackground>[0]): PlaneInfo | undefined {
-  const plane = livePlane(launchOptions.state);
+  const plane = runningPlane(launchOptions.state);
   if (plane === undefined) return undefined;
   const matches =
     plane.phase === "ready" &&

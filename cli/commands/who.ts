@@ -10,7 +10,7 @@ import type { FeedAge, FeedMember } from "../../shared/protocol/api/delivery-sha
 import { View } from "../../shared/protocol/endpoint/views.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { adminCredentials, namedCredentials, isOperator } from "../auth/identity.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { readFullRoster } from "../messaging/roster.ts";
 import { OWN_ACTOR, isUserSpace, userCredentials } from "../auth/sign-in.ts";
@@ -32,9 +32,9 @@ async function who(invocation: Invocation<WhoOptions>, channel?: string): Promis
   const { options, out, target: getTarget } = invocation;
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, {});
-  const { roster, me } = await withRail(target, credentials, async (rail) => ({
-    roster: await readFullRoster(rail.reads),
-    me: rail.me,
+  const { roster, me } = await withClient(target, credentials, async (client) => ({
+    roster: await readFullRoster(client.reads),
+    me: client.me,
   }));
   const entries = roster.entries
     .filter(({ live }) => live || options.all === true)
@@ -67,8 +67,8 @@ async function listSubscribers(
   const credentials =
     (await namedCredentials(target, options, out, adminView)) ??
     (isUserSpace(target) ? userCredentials(target, OWN_ACTOR, adminView) : operatorCredentials(target));
-  const [{ view, members, unreadable }, readers, roster] = await withRail(target, credentials, async (rail) =>
-    Promise.all([rail.members(channel), rail.reached(channel), readFullRoster(rail.reads)]),
+  const [{ view, members, unreadable }, readers, roster] = await withClient(target, credentials, async (client) =>
+    Promise.all([client.members(channel), client.reached(channel), readFullRoster(client.reads)]),
   ).catch((thrown: unknown) => {
     throw explainDenial(thrown);
   });

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. An unreachable or unresponsive broker is reported as `unavailable`.
- * 2. The advice to start the space is given only for a local space, not if the user specified a server (`isNamed`).
+ * 2. The advice to start the space is given only for a local space, not if the user specified a server.
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
@@ -12,7 +12,7 @@ import type { Credentials } from "../../shared/client/auth/identity.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../shared/protocol/base/errors.ts";
 import { readCredsFile } from "../../shared/trust/creds.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import type { Target } from "./target.ts";
 
 /** Calls `connect`. Without `credentials`, a rejected login is rethrown with no added advice. */
@@ -48,12 +48,12 @@ export function notRunningError(state: string, cause?: unknown): CotalError {
 }
 
 function unreachableError(target: Target, cause: CotalError): CotalError {
-  const { state, server, isNamed } = target;
-  const isRunning = livePlane(state) !== undefined;
-  if (!isNamed && !isRunning) return notRunningError(state, cause);
+  const { state, server, hasExplicitServer } = target;
+  const isRunning = runningPlane(state) !== undefined;
+  if (!hasExplicitServer && !isRunning) return notRunningError(state, cause);
   return new CotalError(ErrorCode.Unavailable, `cannot connect to ${server}: ${cause.message}`, {
     outcome: Outcome.NotExecuted,
-    next: isNamed
+    next: hasExplicitServer
       ? "check the address, and that the space is running there"
       : "run cotal status to see which service is down; the launcher restarts it automatically",
     cause,

@@ -1,6 +1,6 @@
 /**
- * Finds the operator's credentials, and opens a `Rail` with those or any others. Here a `Rail` is not a family of
- * subjects, but a connection for calling service commands. Unlike a session, it has no presence or message inbox.
+ * Finds the operator's credentials, and opens a `CommandClient` with those or any others. It is a connection for
+ * calling endpoint commands. Unlike a session, it has no presence or message inbox.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -8,7 +8,7 @@ import type { z } from "zod";
 import { openConnection } from "../../shared/broker/connection/connect.ts";
 import { type Call, callOn } from "../../shared/client/rpc/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../shared/client/rpc/endpoint-client.ts";
-import { createRail } from "../../shared/client/rpc/rail.ts";
+import { createTransport } from "../../shared/client/rpc/transport.ts";
 import {
   type ChannelMembers,
   type ChannelReached,
@@ -24,13 +24,13 @@ import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protoc
 import { type Principal, dotForm } from "../../shared/protocol/base/principals.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { knownSpaces } from "../../launcher/state-folder.ts";
 import { notRunningError, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../messaging/roster.ts";
 import type { Target } from "./target.ts";
 
-export type Rail = {
+export type CommandClient = {
   readonly me: Principal;
   readonly call: Call;
   /** Mediated reads, such as the space's settings, channels and roster. */
@@ -76,7 +76,7 @@ export function operatorCredentials(target: Target): Credentials {
   if (target.auth === "open") return { kind: "open", actor: "operator" };
   const file = trustPaths(target.state).operatorCreds(target.space);
   if (existsSync(file)) return { kind: "static", file };
-  if (!target.isNamed && livePlane(target.state) === undefined) throw notRunningError(target.state);
+  if (!target.hasExplicitServer && runningPlane(target.state) === undefined) throw notRunningError(target.state);
   assertSpaceExists(target);
   throw notExecuted(
     ErrorCode.FailedPrecondition,
@@ -86,16 +86,16 @@ export function operatorCredentials(target: Target): Credentials {
 }
 
 /** Throws if the target is the local broker and it has no such space. */
-export function assertSpaceExists({ state, space, isNamed, auth }: Target): void {
+export function assertSpaceExists({ state, space, hasExplicitServer, auth }: Target): void {
   const known = knownSpaces(state);
-  if (isNamed || auth === "open" || known.length === 0 || known.includes(space)) return;
+  if (hasExplicitServer || auth === "open" || known.length === 0 || known.includes(space)) return;
   throw new CotalError(ErrorCode.NotFound, `space ${space} does not exist in ${state}`, {
     outcome: Outcome.NotExecuted,
     next: `use an existing space (${known.join(", ")}), or create it with cotal space add ${space}`,
   });
 }
 
-async function openRail(target: Target, credentials: Credentials): Promise<Rail> {
+async function openClient(target: Target, credentials: Credentials): Promise<CommandClient> {
   const reconnect = { kind: "bounded", attempts: 3 } as const;
   const identity = await openIdentity({ credentials, space: target.space }, randomBytes, { reconnect });
   const connection = await withConnectAdvice(
@@ -109,7 +109,7 @@ async function openRail(target: Target, credentials: Credentials): Promise<Rail>
       }),
     credentials,
   );
-  const rail = createRail({
+  const transport = createTransport({
     nc: connection.nc,
     space: identity.space,
     caller: { principal: identity.principal, uid: identity.uid },
@@ -118,7 +118,7 @@ async function openRail(target: Target, credentials: Credentials): Promise<Rail>
     denials: watchDenials(connection.nc),
     random: randomBytes,
   });
-  const call: Call = withTimeoutAdvice(callOn(rail));
+  const call: Call = withTimeoutAdvice(callOn(transport));
   const reads = createReads(call, DEADLINE_MS);
   const callAndParse = async <S extends z.ZodType>(
     endpoint: string,
@@ -142,7 +142,7 @@ async function openRail(target: Target, credentials: Credentials): Promise<Rail>
     members: (channel) => readChannelMembers(call, channel, DEADLINE_MS),
     reached: (channel) => readChannelReached(call, channel, DEADLINE_MS),
     endpoints: createEndpointClient({
-      rail,
+      transport,
       reads: call,
       peer: async (who) => (await readFullRoster(reads)).entries.find(({ id }) => id === dotForm(who)),
     }),
@@ -173,15 +173,15 @@ function withTimeoutAdvice(call: Call): Call {
 }
 
 /** Opens a connection, calls `run`, and always closes it. */
-export async function withRail<T>(
+export async function withClient<T>(
   target: Target,
   credentials: Credentials,
-  run: (rail: Rail) => Promise<T>,
+  run: (client: CommandClient) => Promise<T>,
 ): Promise<T> {
-  const rail = await openRail(target, credentials);
+  const client = await openClient(target, credentials);
   try {
-    return await run(rail);
+    return await run(client);
   } finally {
-    await rail.close();
+    await client.close();
   }
 }

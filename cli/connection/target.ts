@@ -8,7 +8,7 @@ import { type LinkSecret, parseJoinLink } from "../../shared/protocol/chat/join-
 import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { DEFAULT_PORT, LOOPBACK, defaultState, readSavedSettings } from "../../launcher/state-folder.ts";
 import { UsageError, argument } from "../exit.ts";
 
@@ -29,7 +29,7 @@ export type Target = {
   /** `nats://host:port` or `tls://host:port`, without credentials. */
   readonly server: string;
   /** True if the server came from `--server` or `COTAL_SERVER` rather than from the state directory. */
-  readonly isNamed: boolean;
+  readonly hasExplicitServer: boolean;
   /** The authentication mode recorded in the state directory. `undefined` for a remote server. */
   readonly auth?: AuthMode;
   readonly secret?: LinkSecret;
@@ -56,7 +56,7 @@ export function resolveTarget(options: CommonOptions): Target {
       state,
       space: spaceOf(options),
       server: localServer(state),
-      isNamed: false,
+      hasExplicitServer: false,
       channels: [],
       ...(auth === undefined ? {} : { auth }),
     };
@@ -72,7 +72,7 @@ function serverOf({ COTAL_SERVER: server = "" }: Readonly<Record<string, string 
 /** The local broker's address, whether or not it is running. */
 function localServer(state: string): string {
   const port = readSavedSettings(state)?.port ?? DEFAULT_PORT;
-  return livePlane(state)?.server ?? `nats://${LOOPBACK}:${port}`;
+  return runningPlane(state)?.server ?? `nats://${LOOPBACK}:${port}`;
 }
 
 function fromLink(state: string, options: CommonOptions, text: string): Target {
@@ -87,7 +87,7 @@ function fromLink(state: string, options: CommonOptions, text: string): Target {
     state,
     space: link.space,
     server,
-    isNamed: true,
+    hasExplicitServer: true,
     channels: link.channels,
     ...localAuthMode(state, server),
     ...(link.secret === undefined ? {} : { secret: link.secret }),
@@ -107,7 +107,14 @@ function fromUrl(state: string, options: CommonOptions, text: string): Target {
       next: "use --creds FILE",
     });
   }
-  return { state, space: spaceOf(options), server, isNamed: true, channels: [], ...localAuthMode(state, server) };
+  return {
+    state,
+    space: spaceOf(options),
+    server,
+    hasExplicitServer: true,
+    channels: [],
+    ...localAuthMode(state, server),
+  };
 }
 
 /** Returns the recorded authentication mode if `server` is the local broker. */

@@ -1,7 +1,7 @@
 /** Waits for the services to start serving a newly added space. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { type Rail, operatorCredentials, withRail } from "./operator.ts";
+import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
 import { checkLocalExchange } from "../auth/sign-in.ts";
 import type { Target } from "./target.ts";
 
@@ -9,9 +9,9 @@ import type { Target } from "./target.ts";
 const READY_TIMEOUT_MS = 60_000;
 
 /** Returns the space's settings once it is ready for use. */
-export async function waitForSpace(target: Target): ReturnType<Rail["reads"]["space"]> {
+export async function waitForSpace(target: Target): ReturnType<CommandClient["reads"]["space"]> {
   const reply = await retry(
-    () => withRail(target, operatorCredentials(target), ({ reads }) => reads.space()),
+    () => withClient(target, operatorCredentials(target), ({ reads }) => reads.space()),
     (thrown) => thrown instanceof CotalError && thrown.code === ErrorCode.Unavailable,
   );
   // A space with sign-in is not usable until its token exchange responds too.

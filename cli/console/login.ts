@@ -7,7 +7,7 @@ import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/p
 import { parseJson } from "../../shared/protocol/base/json.ts";
 import { exchangeOnce } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
-import { CliPath, Failure, Keyed, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";
+import { CliPath, Failure, WithLoginKey, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";
 
 export type ConsoleLogin = {
   readonly newLink: () => Promise<string>;
@@ -29,13 +29,13 @@ export async function logIn(
     credentials: await credentialsForServer(target, credentials),
     isOperator: report !== undefined,
   };
-  const { key } = Keyed.parse(await post(url, CliPath.Login, request));
-  const produce = async (topic: Topic): Promise<unknown> => {
+  const { key } = WithLoginKey.parse(await post(url, CliPath.Login, request));
+  const valueFor = async (topic: Topic): Promise<unknown> => {
     if (topic === "report") return report?.();
     return credentials.kind === "user" ? exchangeOnce(target, credentials.actor) : undefined;
   };
   const answer = async (topic: Topic): Promise<void> => {
-    const result = await produce(topic).then(
+    const result = await valueFor(topic).then(
       (value) => ({ value }),
       (thrown: unknown) => {
         const { code, message, next } = toCotalError(thrown);

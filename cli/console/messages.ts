@@ -37,8 +37,8 @@ export const Failure = z.object({ code: z.enum(ErrorCode), message: z.string(), 
 export type Failure = z.infer<typeof Failure>;
 
 /** Every request after the login carries the secret key that the login returned. */
-export const Keyed = z.object({ key: z.string() });
-export const Answer = Keyed.extend({ topic: Topic, value: z.unknown().optional(), error: Failure.optional() });
+export const WithLoginKey = z.object({ key: z.string() });
+export const Answer = WithLoginKey.extend({ topic: Topic, value: z.unknown().optional(), error: Failure.optional() });
 export type Answer = z.infer<typeof Answer>;
 
 /** The results of `cotal doctor` and `cotal pending`. */

@@ -17,7 +17,7 @@ import { type ChildStatus, planeStatus } from "../../launcher/control.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { toDisplayError } from "../output/system-errors.ts";
 import { frozenGateFindings } from "./frozen-gates.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../connection/connect.ts";
 import { readLogin } from "../auth/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
@@ -44,12 +44,12 @@ const BINARY: Check = { name: "broker binary", run: checkBinary };
 const PROCESSES: Check = { name: "daemons", run: checkProcesses };
 const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
-const SERVING: Check = { name: "serving", run: (at) => withRail(at, operatorCredentials(at), servingFindings) };
-const AGENTS: Check = { name: "agents", run: (at) => withRail(at, operatorCredentials(at), managerFindings) };
-const WORKFLOWS: Check = { name: "workflows", run: (at) => withRail(at, operatorCredentials(at), workflowFindings) };
+const SERVING: Check = { name: "serving", run: (at) => withClient(at, operatorCredentials(at), servingFindings) };
+const AGENTS: Check = { name: "agents", run: (at) => withClient(at, operatorCredentials(at), managerFindings) };
+const WORKFLOWS: Check = { name: "workflows", run: (at) => withClient(at, operatorCredentials(at), workflowFindings) };
 const LIFECYCLES: Check = {
   name: "lifecycles",
-  run: (at) => withRail(at, operatorCredentials(at), frozenGateFindings),
+  run: (at) => withClient(at, operatorCredentials(at), frozenGateFindings),
 };
 
 /**
@@ -212,13 +212,13 @@ const CHECK_MS = 8000;
 async function checkSpace(target: Target, credentials: Credentials): Promise<readonly Finding[]> {
   if (credentials.kind === "user") {
     // A signed-in user cannot run the provisioner's checks, so test only the connection and the protocol versions.
-    return withRail(target, credentials, async ({ reads, endpoints }) => {
+    return withClient(target, credentials, async ({ reads, endpoints }) => {
       await reads.space();
       return protocolFindings(await endpoints.endpoints());
     });
   }
-  const reply = await withRail(target, credentials, (rail) =>
-    rail.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS),
+  const reply = await withClient(target, credentials, (client) =>
+    client.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS),
   );
   return reply.findings;
 }

@@ -12,7 +12,7 @@ import { AuthCommand } from "../../shared/grants/commands.ts";
 import { dotForm } from "../../shared/protocol/base/principals.ts";
 import { OperationListAnswer } from "../../shared/protocol/api/auth-shapes.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import type { Rail } from "../connection/operator.ts";
+import type { CommandClient } from "../connection/operator.ts";
 
 type Operation = z.infer<typeof OperationListAnswer>["operations"][number];
 type ScanResult = { readonly unfinished: readonly Operation[]; readonly unreadable: readonly string[] };
@@ -20,10 +20,10 @@ type ScanResult = { readonly unfinished: readonly Operation[]; readonly unreadab
 const RESCAN_DELAY_MS = TIMINGS.settleMs + 1500;
 const CHECK = "lifecycles";
 
-export async function frozenGateFindings(rail: Pick<Rail, "askAuth">): Promise<readonly Finding[]> {
-  const first = await scan(rail);
+export async function frozenGateFindings(client: Pick<CommandClient, "askAuth">): Promise<readonly Finding[]> {
+  const first = await scan(client);
   if (first.unfinished.length > 0) await sleep(RESCAN_DELAY_MS);
-  const second = first.unfinished.length > 0 ? await scan(rail) : first;
+  const second = first.unfinished.length > 0 ? await scan(client) : first;
   const firstScanOpIds = new Set(first.unfinished.map(({ opId }) => opId));
   return [
     ...second.unfinished.filter(({ opId }) => firstScanOpIds.has(opId)).map(finding),
@@ -36,12 +36,12 @@ export async function frozenGateFindings(rail: Pick<Rail, "askAuth">): Promise<r
   ];
 }
 
-async function scan(rail: Pick<Rail, "askAuth">): Promise<ScanResult> {
+async function scan(client: Pick<CommandClient, "askAuth">): Promise<ScanResult> {
   const unfinished: Operation[] = [];
   const unreadable: string[] = [];
   for (let cursor: number | undefined; ;) {
     const args = cursor === undefined ? {} : { cursor };
-    const page: z.infer<typeof OperationListAnswer> = await rail.askAuth(
+    const page: z.infer<typeof OperationListAnswer> = await client.askAuth(
       AuthCommand.OperationList,
       args,
       OperationListAnswer,

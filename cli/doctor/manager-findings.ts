@@ -5,13 +5,13 @@ import { type ManagerInfo, StatusAnswer } from "../../shared/protocol/api/manage
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../shared/protocol/remote/remote-contract.ts";
-import type { Rail } from "../connection/operator.ts";
+import type { CommandClient } from "../connection/operator.ts";
 import { plural } from "../output/text.ts";
 import type { Note } from "./server-findings.ts";
 
 const warning = (message: string, next: string): Finding => ({ check: "agents", level: "warning", message, next });
 
-export async function managerFindings({ endpoints }: Pick<Rail, "endpoints">): Promise<(Finding | Note)[]> {
+export async function managerFindings({ endpoints }: Pick<CommandClient, "endpoints">): Promise<(Finding | Note)[]> {
   // The manager is optional, and other checks report a registry that cannot be read.
   const registered = await endpoints.endpoints(EndpointName.Manager).catch(() => []);
   if (!registered.some(isLive)) return [];

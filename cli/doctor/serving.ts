@@ -4,16 +4,16 @@ import { ServingCommand } from "../../shared/grants/serving-commands.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import { type ServiceInfo, ServicesAnswer } from "../../shared/protocol/serving/contract.ts";
-import type { Rail } from "../connection/operator.ts";
+import type { CommandClient } from "../connection/operator.ts";
 import { askServing } from "../serving/ask.ts";
 
 const MAX_BACKLOG_MS = 30_000;
 const STORAGE_WARNING_RATIO = 0.9;
 
-export async function servingFindings(rail: Rail): Promise<readonly Finding[]> {
+export async function servingFindings(client: CommandClient): Promise<readonly Finding[]> {
   let services: readonly ServiceInfo[];
   try {
-    ({ services } = await askServing(rail, ServingCommand.Services, {}, ServicesAnswer));
+    ({ services } = await askServing(client, ServingCommand.Services, {}, ServicesAnswer));
   } catch (error) {
     // The gateway is optional, and an earlier version's operator credential cannot call it.
     if (isCode(error, ErrorCode.Unavailable) || isCode(error, ErrorCode.PermissionDenied)) return [];
@@ -32,7 +32,7 @@ export async function servingFindings(rail: Rail): Promise<readonly Finding[]> {
         "raise COTAL_SERVING_MAX_INPUTS",
       );
     }
-    if ((await rail.endpoints.endpoints(endpoint)).length === 0) {
+    if ((await client.endpoints.endpoints(endpoint)).length === 0) {
       warn(
         `the service ${name} is bound to ${endpoint}, which is not registered`,
         "start that endpoint, or retire the service",

@@ -3,12 +3,12 @@ import { isCode } from "../../shared/broker/errors.ts";
 import { runsOf } from "../../shared/client/runs/runs.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { ErrorCode } from "../../shared/protocol/base/errors.ts";
-import type { Rail } from "../connection/operator.ts";
+import type { CommandClient } from "../connection/operator.ts";
 
 const MAX_LISTED = 10;
 
-export async function workflowFindings(rail: Pick<Rail, "call">): Promise<readonly Finding[]> {
-  const page = await runsOf(rail)
+export async function workflowFindings(client: Pick<CommandClient, "call">): Promise<readonly Finding[]> {
+  const page = await runsOf(client)
     .list({ stuck: true, limit: MAX_LISTED })
     .catch((error: unknown) => {
       // The host is optional, and an earlier version's operator credential cannot call it.

@@ -8,7 +8,7 @@ import {
   type ManagerMessage,
   type RegisterReply,
   type SentError,
-  sendable,
+  toSentError,
 } from "../../services/manager/remote/messages.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
 import type { Output } from "../output/output.ts";
@@ -34,7 +34,7 @@ export async function runManagerProcess(plan: ManagerPlan, out: Output): Promise
     else {
       plan.register(message.step).then(
         (registration) => reply({ registration }),
-        (thrown: unknown) => reply({ error: sendable(toCotalError(thrown)) }),
+        (thrown: unknown) => reply({ error: toSentError(toCotalError(thrown)) }),
       );
     }
   });

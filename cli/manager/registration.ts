@@ -28,7 +28,7 @@ import {
   Registration,
 } from "../../shared/protocol/remote/authority-contract.ts";
 import { writePrivateInSharedFolder } from "../../shared/trust/folder.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 
 const HTTP_GONE = 410;
@@ -106,7 +106,7 @@ export function consumeBootstrapFile(file: string, data: string): EnvironmentLog
 export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
   const ask = (command: string, args: object): Promise<unknown> =>
-    withRail(
+    withClient(
       target,
       operatorCredentials(target),
       async ({ call }) => (await call(EndpointName.Auth, command, args, { deadlineMs: AUTHORITY_DEADLINE_MS })).data,

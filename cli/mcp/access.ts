@@ -1,6 +1,6 @@
 /** For `cotal mcp`: looks up the broker's current address and the agent's credentials and permissions. */
 import { existsSync } from "node:fs";
-import { livePlane } from "../../launcher/plane-record.ts";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import type { Credentials } from "../../shared/client/auth/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
@@ -66,7 +66,7 @@ async function readAccess(options: McpOptions, out: Output): Promise<Access> {
 }
 
 function isKnownSpace(target: Target): boolean {
-  const { isNamed, state, space, auth } = target;
-  if (isNamed || isUserSpace(target) || existsSync(trustPaths(state).operatorCreds(space))) return true;
-  return auth === "open" && livePlane(state) !== undefined;
+  const { hasExplicitServer, state, space, auth } = target;
+  if (hasExplicitServer || isUserSpace(target) || existsSync(trustPaths(state).operatorCreds(space))) return true;
+  return auth === "open" && runningPlane(state) !== undefined;
 }

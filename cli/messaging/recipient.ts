@@ -15,7 +15,7 @@ import { type Principal, dotForm, parseDotForm } from "../../shared/protocol/bas
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { isUserSpace } from "../auth/sign-in.ts";
 import { storedIdentities } from "../auth/stored-identities.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 
 const MAX_SUGGESTIONS = 5;
@@ -68,7 +68,7 @@ function storedActors(target: Target, name: string): Principal[] {
 /** Active grants whose actor token, name or address is `who`. Empty without the operator's credential. */
 async function grantedActors(target: Target, who: string): Promise<Principal[]> {
   if (!existsSync(trustPaths(target.state).operatorCreds(target.space))) return [];
-  return withRail(target, operatorCredentials(target), async ({ askAuth }) => {
+  return withClient(target, operatorCredentials(target), async ({ askAuth }) => {
     const matches: Principal[] = [];
     let cursor: number | undefined;
     do {

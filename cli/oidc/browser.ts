@@ -22,7 +22,7 @@ export type BrowserSignIn = {
 export async function signInByBrowser(provider: Provider, { show, waitMs }: BrowserSignIn): Promise<Tokens> {
   const { config, host } = provider;
   const [verifier, state, nonce] = [oidc.randomPKCECodeVerifier(), oidc.randomState(), oidc.randomNonce()];
-  const loopback = await listenForCallback(state, provider.at.redirectPort);
+  const loopback = await listenForCallback(state, provider.options.redirectPort);
   try {
     const signInUrl = oidc.buildAuthorizationUrl(config, {
       ...scopeParameters(provider),
@@ -44,7 +44,7 @@ export async function signInByBrowser(provider: Provider, { show, waitMs }: Brow
           expectedNonce: nonce,
           idTokenExpected: true,
         }),
-      [verifier, provider.at.clientSecret ?? "", callback.searchParams.get("code") ?? ""],
+      [verifier, provider.options.clientSecret ?? "", callback.searchParams.get("code") ?? ""],
     );
     const tokens = tokensOf(host, response);
     await checkIdToken(tokens.idToken, provider, providerKeys(provider), { nonce });

@@ -31,7 +31,7 @@ export function providerKeys({ config, host, fetch }: Pick<Provider, "config" | 
 /** Throws `unauthenticated` if the token is invalid. */
 export async function checkIdToken(
   idToken: string,
-  { at: { issuer, clientId }, host }: Pick<Provider, "at" | "host">,
+  { options: { issuer, clientId }, host }: Pick<Provider, "options" | "host">,
   keys: JWTVerifyGetKey,
   { nonce, subject }: Expected,
 ): Promise<void> {

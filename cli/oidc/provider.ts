@@ -25,8 +25,7 @@ export type OidcProviderOptions = {
 };
 
 export type Provider = {
-  /** The options that the provider was discovered with. */
-  readonly at: OidcProviderOptions;
+  readonly options: OidcProviderOptions;
   readonly config: oidc.Configuration;
   /** The issuer's host name, for error messages. */
   readonly host: string;
@@ -41,12 +40,12 @@ const MAX_RESPONSE_BYTES = 256 * 1024;
 const OFFLINE = "offline_access";
 const DEFAULT_SCOPES = ["openid", OFFLINE];
 
-export async function discoverProvider(at: OidcProviderOptions): Promise<Provider> {
-  const url = issuerAddress(at.issuer);
+export async function discoverProvider(options: OidcProviderOptions): Promise<Provider> {
+  const url = issuerAddress(options.issuer);
   const { host } = url;
-  const authentication = at.clientSecret === undefined ? oidc.None() : oidc.ClientSecretPost(at.clientSecret);
+  const authentication = options.clientSecret === undefined ? oidc.None() : oidc.ClientSecretPost(options.clientSecret);
   const config = await callProvider(host, () =>
-    oidc.discovery(url, at.clientId, {}, authentication, {
+    oidc.discovery(url, options.clientId, {}, authentication, {
       timeout: REQUEST_SECONDS,
       [oidc.customFetch]: boundedFetch,
       // Allow http for a loopback issuer. `boundedFetch` still rejects http to other hosts.
@@ -54,19 +53,19 @@ export async function discoverProvider(at: OidcProviderOptions): Promise<Provide
     }),
   );
   const { issuer, scopes_supported: supported } = config.serverMetadata();
-  if (issuer !== at.issuer) throw issuerMismatchError(host);
-  const requested = [...new Set(["openid", ...(at.scopes ?? DEFAULT_SCOPES)])];
+  if (issuer !== options.issuer) throw issuerMismatchError(host);
+  const requested = [...new Set(["openid", ...(options.scopes ?? DEFAULT_SCOPES)])];
   const scopes = requested.filter(
     (scope) => scope !== OFFLINE || supported === undefined || supported.includes(OFFLINE),
   );
-  return { at, config, host, scopes, fetch: boundedFetch };
+  return { options, config, host, scopes, fetch: boundedFetch };
 }
 
-export function scopeParameters({ at, config, scopes }: Provider): Record<string, string> {
+export function scopeParameters({ options, config, scopes }: Provider): Record<string, string> {
   // Offline access requires `prompt=consent` (OIDC Core, 11), except at Microsoft Entra. There the parameter blocks
   // users who are not allowed to consent, even if an administrator has consented for them.
   const isEntra = "cloud_instance_name" in config.serverMetadata();
-  const prompt = at.prompt ?? (scopes.includes(OFFLINE) && !isEntra ? "consent" : "omit");
+  const prompt = options.prompt ?? (scopes.includes(OFFLINE) && !isEntra ? "consent" : "omit");
   return { scope: scopes.join(" "), ...(prompt === "omit" ? {} : { prompt }) };
 }
 

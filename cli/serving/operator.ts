@@ -12,7 +12,7 @@ import { UNSUPPORTED_PROFILES, refuse } from "../../shared/protocol/serving/refu
 import { publicKeyHex } from "../../shared/serving/signing.ts";
 import { OWN_ACTOR, exchangeOnce, isUserSpace } from "../auth/sign-in.ts";
 import { storedIdentities } from "../auth/stored-identities.ts";
-import { operatorCredentials, withRail } from "../connection/operator.ts";
+import { operatorCredentials, withClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 import { UsageError, argument, parseCommaList, wholeNumber } from "../exit.ts";
 import { durationOption } from "../json-argument.ts";
@@ -169,5 +169,5 @@ function call<S extends z.ZodType>(
       "use a space with sign-in or credentials files",
     );
   }
-  return withRail(target, operatorCredentials(target), (rail) => askServing(rail, command, args, answer));
+  return withClient(target, operatorCredentials(target), (client) => askServing(client, command, args, answer));
 }

@@ -4,7 +4,7 @@ import {
   Answer,
   Bearer,
   CliPath,
-  Keyed,
+  WithLoginKey,
   LoginRequest,
   OperatorReport,
   type Topic,
@@ -64,7 +64,7 @@ type Client = { readonly login: Login; readonly requests: Requests; readonly exp
 export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string, origin: () => string): void {
   const clients = new Map<string, Client>();
   const clientOf = (body: unknown): Client => {
-    const client = clients.get(Keyed.parse(body).key);
+    const client = clients.get(WithLoginKey.parse(body).key);
     if (client === undefined) throw signedOutError();
     client.expiry.refresh();
     return client;

@@ -77,9 +77,9 @@ async function findProvider(exchange: string): Promise<Provider> {
 }
 
 async function redeemCode({ provider, verifier, nonce }: Attempt, state: string, callback: URL): Promise<Tokens> {
-  const { host, config, at } = provider;
+  const { host, config, options } = provider;
   const checks = { pkceCodeVerifier: verifier, expectedState: state, expectedNonce: nonce, idTokenExpected: true };
-  const secrets = [verifier, at.clientSecret ?? "", callback.searchParams.get("code") ?? ""];
+  const secrets = [verifier, options.clientSecret ?? "", callback.searchParams.get("code") ?? ""];
   return tokensOf(host, await callProvider(host, () => oidc.authorizationCodeGrant(config, callback, checks), secrets));
 }
 

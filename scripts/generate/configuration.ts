@@ -200,7 +200,7 @@ function stateRows(): string[][] {
     [trust.initialiserLock, "Lock held while container volumes are prepared", "container initialiser"],
     [trust.commandLock(space), "Lock held while a command writes its files", "command line"],
     ["<state>/broker", "The broker's configuration, accounts and data", "broker"],
-    [plane.remembered, "The port and auth mode chosen at the first start", "launcher"],
+    [plane.savedSettings, "The port and auth mode chosen at the first start", "launcher"],
     [plane.record, "The running processes", "launcher, command line"],
     [plane.log("<name>"), "The size-limited log of one process", "you"],
   ];

@@ -59,7 +59,7 @@ export function authHandlers(
       const { held, unreadable, ...rest } = await administration.operations(cursor);
       return { ...rest, operations: [...held], unreadable: [...unreadable] };
     },
-    [Name.DaemonEnter]: (args, { caller }) => administration.enterDaemon(caller, args),
+    [Name.DaemonEnter]: (args, { caller }) => administration.recordDaemonCredentials(caller, args),
     [Name.Serving]: (args, { caller }) => administration.serving(caller, args),
     [Name.Enrol]: async (args, { caller }) => {
       await forwarding.enrol(caller, args);

@@ -152,8 +152,7 @@ function tlsTelemetry({ log, metrics }: Context<AuthValues>): (space: string) =>
   });
   return (space) => (event) => {
     switch (event.kind) {
-      // Reports when the certificate in use expires.
-      case "ends": {
+      case "expiry": {
         const remainingMs = event.at - Date.now();
         expiry.set({ space }, event.at / 1000);
         const fields = { space, at: new Date(event.at).toISOString(), next: RENEW_ADVICE };
@@ -165,7 +164,7 @@ function tlsTelemetry({ log, metrics }: Context<AuthValues>): (space: string) =>
       case "renewed":
         log.info("Reloaded the public exchange's certificate", { space });
         break;
-      case "kept":
+      case "reload-failed":
         log.warn("Cannot use the public exchange's new certificate; still serving the previous one", {
           space,
           err: event.cause,

@@ -12,7 +12,7 @@
  *    because something else may be writing the ledger.
  */
 import { randomBytes } from "node:crypto";
-import { takeEpoch } from "../../shared/ledger/lifecycle/epoch.ts";
+import { beginNextEpoch } from "../../shared/ledger/lifecycle/epoch.ts";
 import { type DaemonLedger, type Identity, nowSeconds } from "../../shared/service/identity.ts";
 import { RECONNECT_FOREVER, type SpaceScope } from "../../shared/service/scope.ts";
 import type { Connection } from "../../shared/broker/connection/connect.ts";
@@ -27,7 +27,7 @@ import type { HandlerTable } from "../../shared/serve/serve.ts";
 import { authLane } from "./managed/commands.ts";
 import type { ChatDeps } from "./plane/chat/dependencies.ts";
 import { type SweepEvent, createChatSweep, startChatSweep } from "./plane/chat/sweep.ts";
-import { type Claim, type ClaimState, type HolderTasks, maintainClaim } from "./plane/claim.ts";
+import { type Claim, type ClaimState, type PlaneTasks, maintainClaim } from "./plane/claim.ts";
 import { createEvidenceStore } from "./plane/evidence.ts";
 import { assertJetStreamMembers, connectionLiveness } from "./plane/liveness.ts";
 import { type ResumeEvent, startResumingRetirements } from "./plane/operations.ts";
@@ -125,14 +125,14 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
     whileHeld: async () => {
       await deps.recordIssued();
       await upgradeDeveloperGrant(deps.chatDeps);
-      return startHolderTasks(options, deps, pruneDeps);
+      return startPlaneTasks(options, deps, pruneDeps);
     },
     now: Date.now,
   });
   return claim;
 }
 
-async function startHolderTasks(options: HoldOptions, deps: HoldDeps, pruneDeps: PruneDeps): Promise<HolderTasks> {
+async function startPlaneTasks(options: HoldOptions, deps: HoldDeps, pruneDeps: PruneDeps): Promise<PlaneTasks> {
   const { chatDeps } = deps;
   const served = await serve(deps);
   const sweeper = startChatSweep(createChatSweep(chatDeps, options.chat.onSweep));
@@ -156,13 +156,13 @@ async function connectScanner(
   const expires = credential.expires();
   await daemonLedger.record({ ...credential, expires });
   const connection = await scope.connectForTask(`plane ${scans}`, credential, { kind: "single", attempts: 1 });
-  return { connection, userKey: credential.userKey, freshMs: ((expires - nowSeconds()) * 1000) / 2 };
+  return { connection, userKey: credential.userKey, renewInMs: ((expires - nowSeconds()) * 1000) / 2 };
 }
 
 /** Serves the endpoint at a new epoch, over a new connection (invariant 3). */
-async function serve({ scope, identity, ledger, daemonLedger, handlers }: HoldDeps): Promise<HolderTasks> {
+async function serve({ scope, identity, ledger, daemonLedger, handlers }: HoldDeps): Promise<PlaneTasks> {
   const { me } = identity;
-  const incarnation = { instanceId: me.uid, epoch: await takeEpoch(ledger, me.principal, me.uid) };
+  const incarnation = { instanceId: me.uid, epoch: await beginNextEpoch(ledger, me.principal, me.uid) };
   const user = scope.users.of(scope.space, "serving");
   const credential = await identity.mint("auth-server", { ...identity.front, user }, incarnation);
   await daemonLedger.record({ ...credential, expires: credential.expires() });

@@ -205,7 +205,7 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
       clock,
       ...(clientServers === undefined ? {} : { servers: clientServers }),
       chat: source.chat,
-      freshSeconds: source.chatProofSeconds,
+      maxTokenAgeSeconds: source.chatProofSeconds,
       now: Date.now,
       onEvent: source.onChat,
     }),

@@ -94,8 +94,8 @@ async function acknowledge(
   const { stream, durable, filter } = location;
   const [state] = await Promise.all([durableState(store, stream, durable), assertStored(store, location, handled)]);
   if (state === undefined) throw pagingError("this actor has no inbox");
-  // Without unacknowledged deliveries (`out`), everything delivered is settled.
-  const settledSeq = state.out > 0 ? state.floorSeq : state.deliveredSeq;
+  // Without unacknowledged deliveries, everything delivered is settled.
+  const settledSeq = state.unacked > 0 ? state.floorSeq : state.deliveredSeq;
   if (settledSeq >= handled.seq) return;
   const oldest = await leaderNext(store, stream, filter, settledSeq + 1);
   if (oldest !== undefined && oldest.seq < from) throw pagingError("an earlier copy is not acknowledged");

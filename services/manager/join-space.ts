@@ -7,7 +7,7 @@ import { resolve } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type Checkpoints, createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
 import { callOn } from "../../shared/client/rpc/caller.ts";
-import { type Rail, createRail } from "../../shared/client/rpc/rail.ts";
+import { type RequestTransport, createTransport } from "../../shared/client/rpc/transport.ts";
 import { watchDenials } from "../../shared/client/session/denials.ts";
 import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
 import { spaceNames } from "../../shared/protocol/base/names.ts";
@@ -27,7 +27,7 @@ export type JoinedSpace = {
   readonly settings: ManagerSettings;
   readonly runsAgents: boolean;
   readonly instance: Awaited<ReturnType<typeof joinWithoutKeys>>;
-  readonly rail: Rail;
+  readonly transport: RequestTransport;
   readonly services: Pick<
     HostContext,
     "space" | "servers" | "log" | "executor" | "identities" | "onceOnline" | "closing"
@@ -52,8 +52,8 @@ export async function joinSpace(
     },
   });
   const { epoch } = instance.incarnation;
-  const rail = railOf(space, instance);
-  const checkpoints = createCheckpoints({ call: callOn(rail), endpoint: EndpointName.Manager, instanceId, epoch });
+  const transport = transportOf(space, instance);
+  const checkpoints = createCheckpoints({ call: callOn(transport), endpoint: EndpointName.Manager, instanceId, epoch });
   const closing = new AbortController();
   setMaxListeners(0, closing.signal);
   scope.onStop(() => {
@@ -67,11 +67,11 @@ export async function joinSpace(
     checkpoints,
     executor: { instanceId, processEpoch: epoch },
     state: sharedState(instance.store.nc, space),
-    identities: agentIdentities(callOn(rail)),
+    identities: agentIdentities(callOn(transport)),
     onceOnline: presenceWatch(instance.front.nc, space),
     closing: closing.signal,
   };
-  return { settings, runsAgents, instance, rail, services };
+  return { settings, runsAgents, instance, transport, services };
 }
 
 /** Fills in the placeholders `{space}` and `{port}`, and makes the paths absolute. */
@@ -84,9 +84,9 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
   return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };
 }
 
-function railOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): Rail {
+function transportOf(space: string, { front: { nc, inboxPrefix }, me }: ServiceInstance): RequestTransport {
   const name = me.principal.actor;
-  return createRail({ nc, space, caller: me, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+  return createTransport({ nc, space, caller: me, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
 }
 
 function presenceWatch(nc: NatsConnection, space: string): HostContext["onceOnline"] {

@@ -52,15 +52,15 @@ export async function openSpace(
 ): Promise<OpenedSpace> {
   const onDisconnect: (() => void)[] = [];
   const joined = await joinSpace(scope, settingsTemplate, () => onDisconnect.forEach((listener) => listener()));
-  const { settings, runsAgents, instance, rail, services } = joined;
+  const { settings, runsAgents, instance, transport, services } = joined;
   const routing: RoutingContext = {
     ...services,
-    fleet: createFleet(services, () => local, rail),
-    authorities: authorityClient(callOn(rail)),
+    fleet: createFleet(services, () => local, transport),
+    authorities: authorityClient(callOn(transport)),
     systemOwner: instance.me.principal.owner,
     workspace: runsAgents ? settings.workspace : undefined,
   };
-  const sessions = sessionGrants(routing, callOn(rail), instance.me.uid);
+  const sessions = sessionGrants(routing, callOn(transport), instance.me.uid);
   const local = runsAgents
     ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);
@@ -72,8 +72,8 @@ export async function openSpace(
     handlers: {
       ...managerHandlers(routing),
       ...attachHandlers(routing),
-      ...transferHandlers(routing, buckets, callOn(rail)),
-      ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(rail)) }),
+      ...transferHandlers(routing, buckets, callOn(transport)),
+      ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(transport)) }),
     },
     // Each lane has its own concurrency limit, so clients cannot block requests from other managers.
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
@@ -98,7 +98,7 @@ export async function openSpace(
 /** Recovers the stored agents and starts the background work. */
 function startHosting(
   scope: SpaceScope,
-  { settings, services, rail }: JoinedSpace,
+  { settings, services, transport }: JoinedSpace,
   routing: RoutingContext,
   sessions: SessionGrants,
   { telemetry, shutdown }: { readonly telemetry: Telemetry; readonly shutdown: AbortSignal },
@@ -116,7 +116,7 @@ function startHosting(
   );
   scope.onStop(() => agents.close(shutdown.aborted ? "stop" : "keep"));
   scope.onClose(closed);
-  void activateOnDemand(context, agents, () => readPools(callOn(rail)));
+  void activateOnDemand(context, agents, () => readPools(callOn(transport)));
   void repeat(context, REPAIR_MS, orphanRepair(context, agents, routing));
   void repeat(context, REPAIR_MS, async () => context.transcripts.removeIdle());
   void repeat(context, SAMPLE_MS, () => {

@@ -11,7 +11,7 @@ import type { SpaceScope } from "../../shared/service/scope.ts";
 import type { ManagerSettings } from "./config.ts";
 import type { AgentRecord } from "./host/agent-files.ts";
 import { Agent } from "./host/agent.ts";
-import { abandonName } from "./host/claims.ts";
+import { retireAndReleaseName } from "./host/claims.ts";
 import { type HostContext, hostContext } from "./host/context.ts";
 import { supervise } from "./host/supervisor.ts";
 import { joinSpace } from "./join-space.ts";
@@ -83,6 +83,6 @@ async function retireRecord(context: HostContext, record: AgentRecord): Promise<
 async function retireName(context: HostContext, row: NameRow): Promise<Outcome> {
   if (row.manager !== context.executor.instanceId) return "skipped-not-owned";
   if (context.files.has(row.agentId)) return "held";
-  await abandonName(context, row);
+  await retireAndReleaseName(context, row);
   return "retired";
 }

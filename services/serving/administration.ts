@@ -1,6 +1,6 @@
 /**
  * The operator's commands for services published over HTTP. Each change is appended to the service's log of inputs, so
- * the loop that processes that log (the service's owner) applies it in order with callers' commands.
+ * the service's processor applies it in order with callers' commands.
  */
 import { randomInt } from "node:crypto";
 import { backoffDelay } from "../../shared/async/backoff.ts";
@@ -191,7 +191,7 @@ function credentialFor(
   );
 }
 
-/** Appends the command and waits for the owner to handle it. Throws the owner's rejection. */
+/** Appends the command and waits for the processor to handle it. Throws the processor's rejection. */
 async function apply(
   store: ServingStore,
   service: number,

@@ -7,7 +7,7 @@ import { servingConfig } from "./config.ts";
 import { listen } from "./gateway/listen.ts";
 import type { Realm } from "./gateway/realm.ts";
 import { openSpace } from "./open-space.ts";
-import { gatewayTelemetry, ownerTelemetry } from "./telemetry.ts";
+import { gatewayTelemetry, processorTelemetry } from "./telemetry.ts";
 
 // Limits memory use. Finished requests end up in V8's old generation, which can otherwise grow to 4x its live size.
 setFlagsFromString("--heap-growing-percent=50");
@@ -28,7 +28,7 @@ void runService("serving", servingConfig, (context) => {
     .then(async () => (await gateway).close())
     .catch(() => undefined);
 
-  const telemetry = ownerTelemetry(context);
+  const telemetry = processorTelemetry(context);
   return async (scope) => {
     expected.add(scope.space);
     // At shutdown, keep the space's connections until waiting requests have been answered.

@@ -13,14 +13,14 @@ import { actorReader } from "./actors.ts";
 import { administrationHandlers, listServices } from "./administration.ts";
 import type { QuotaLimits } from "./gateway/quotas.ts";
 import { type Realm, createRealm } from "./gateway/realm.ts";
-import { applicationCalls } from "./owner/application-calls.ts";
-import { startOwners } from "./owner/leases.ts";
+import { applicationCalls } from "./processor/application-calls.ts";
+import { startProcessors } from "./processor/leases.ts";
 import { ServingStore } from "./store.ts";
-import type { OwnerTelemetry } from "./telemetry.ts";
+import type { ProcessorTelemetry } from "./telemetry.ts";
 
 export type SpaceOptions = QuotaLimits & {
   readonly url: string;
-  readonly telemetry: OwnerTelemetry;
+  readonly telemetry: ProcessorTelemetry;
   /** The open spaces, by name. */
   readonly realms: Map<string, Realm>;
 };
@@ -36,13 +36,13 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
   const origin = dotForm(instance.me.principal);
 
   const holder = { holder: `${instance.me.uid}.${instance.incarnation.epoch}`, principal: origin };
-  const owners = startOwners({ store, telemetry, call: applicationCalls(scope, instance) }, holder);
-  scope.onStop(owners.stop);
+  const processors = startProcessors({ store, telemetry, call: applicationCalls(scope, instance) }, holder);
+  scope.onStop(processors.stop);
 
   realms.set(space, createRealm(store, readActor, { ...scope, ...options }));
   scope.onClose(() => realms.delete(space));
 
-  const admin = { store, readActor, origin, url, maxInputs, onPublish: owners.claim };
+  const admin = { store, readActor, origin, url, maxInputs, onPublish: processors.claim };
   scope.onRenew(async () => telemetry.measured(await listServices(admin)));
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Serving,

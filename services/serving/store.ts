@@ -50,7 +50,7 @@ export class ServingStore {
     }
   }
 
-  /** Reads an operation or rejection, which may still be inside the `Active` record (`owner/state.ts`). */
+  /** Reads an operation or rejection, which may still be inside the `Active` record (`processor/state.ts`). */
   async readOutcome<T>(service: number, key: Key<T>): Promise<Stored<T> | undefined> {
     const copied = await this.read(service, key);
     const active = copied === undefined ? await this.read(service, servingKey.active) : undefined;

@@ -15,11 +15,11 @@ export type GatewayTelemetry = {
   readonly onTls: (event: TlsEvent) => void;
 };
 
-/** For a service's owner: the loop that processes its inputs and calls its application (endpoint). */
-export type OwnerTelemetry = {
+/** For a service's processor: the loop that handles its inputs and calls its application (endpoint). */
+export type ProcessorTelemetry = {
   readonly handled: (command: string, result: string) => void;
   readonly callFailed: (error: unknown) => void;
-  readonly ownerFailed: (error: unknown, name?: string) => void;
+  readonly processorFailed: (error: unknown, name?: string) => void;
   readonly measured: (services: readonly ServiceInfo[]) => void;
 };
 
@@ -35,15 +35,15 @@ export function gatewayTelemetry({ log, metrics }: Sinks): GatewayTelemetry {
     requestFailed: (err) => warn({ err }),
     portChanged: (from, to) => log.warn("The saved port is taken; update the URL in caller profiles", { from, to }),
     onTls: (event) => {
-      if (event.kind === "kept")
+      if (event.kind === "reload-failed")
         log.error("Cannot use the new certificate; keeping the previous one", { err: event.cause });
       if (event.kind === "exposed") log.warn("The certificate's key is not private", { warning: event.warning });
-      if (event.kind === "ends") log.info("Using a certificate", { expires: new Date(event.at).toISOString() });
+      if (event.kind === "expiry") log.info("Using a certificate", { expires: new Date(event.at).toISOString() });
     },
   };
 }
 
-export function ownerTelemetry({ log, metrics }: Sinks): (space: string) => OwnerTelemetry {
+export function processorTelemetry({ log, metrics }: Sinks): (space: string) => ProcessorTelemetry {
   const inputs = metrics.counter({
     name: "cotal_serving_inputs_total",
     help: "Stored inputs (commands, replies and timeouts) that were processed. The result is `ok` or the reason for rejection.",
@@ -65,7 +65,7 @@ export function ownerTelemetry({ log, metrics }: Sinks): (space: string) => Owne
     labels: ["space"],
   });
   const warnCall = limitedWarning(log, "An application did not reply");
-  const warnOwner = limitedWarning(log, "Cannot run a service's owner; retrying");
+  const warnProcessor = limitedWarning(log, "Cannot process a service's inputs; retrying");
   return (space) => ({
     handled: (command, result) => inputs.inc({ space, command, result }),
     callFailed: (error) => {
@@ -73,7 +73,7 @@ export function ownerTelemetry({ log, metrics }: Sinks): (space: string) => Owne
       failedCalls.inc({ space, code });
       warnCall({ space, code });
     },
-    ownerFailed: (err, name) => warnOwner({ space, name, err }),
+    processorFailed: (err, name) => warnProcessor({ space, name, err }),
     measured: (services) => {
       storage.set({ space }, Math.max(0, ...services.map(({ storedInputs, maxInputs }) => storedInputs / maxInputs)));
       backlog.set({ space }, Math.max(0, ...services.map(({ backlogMs }) => backlogMs / 1000)));

@@ -6,7 +6,7 @@ import { containedIn } from "../protocol/base/channels.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import { COMMAND_PRESETS, type Persona, PersonaFields } from "./persona.ts";
 import { type FieldPath, type YamlFile, omitEmpty, parseYamlFile, similarName } from "./yaml-file.ts";
-import { workedEndpoints } from "../protocol/pool/subjects.ts";
+import { workerEndpointsOf } from "../protocol/pool/subjects.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 
@@ -75,7 +75,7 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
   if (draft.command === undefined && COMMAND_PRESETS.some((preset) => preset === draft.agent)) {
     throw yaml.error([...path, "agent"], `${draft.agent} needs a command`, "add one, as in command: [node, agent.js]");
   }
-  if (draft.stopWhenIdle !== undefined && workedEndpoints(draft.capabilities).length === 0) {
+  if (draft.stopWhenIdle !== undefined && workerEndpointsOf(draft.capabilities).length === 0) {
     throw yaml.error(
       [...path, "stopWhenIdle"],
       "only a pool worker can be started on demand",

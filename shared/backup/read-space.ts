@@ -148,7 +148,7 @@ async function* consumerLines(nc: NatsConnection, space: string): AsyncGenerator
 
 function consumerLine(
   part: Content,
-  { name, config, ackFloor, delivered, pending, out: unacknowledged }: ConsumerState,
+  { name, config, ackFloor, delivered, pending, unacked: unacknowledged }: ConsumerState,
 ): ConsumerLine {
   const start = Number(config["opt_start_seq"] ?? 1);
   // Resume after the ack floor, or else at the configured start. A stream that lost its newest messages can leave the

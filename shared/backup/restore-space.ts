@@ -101,7 +101,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
       },
       lines.messages,
     );
-    written[part] = lines.written();
+    written[part] = lines.digest();
     onStep(part, written[part].count);
   }
   await restoreServing(nc, folder, manifest, specs);

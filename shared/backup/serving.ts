@@ -55,7 +55,7 @@ export async function restoreServing(
   const restored = digestMessages(restoredMessages(nc, spec.name));
   // Iterating computes the digest.
   for await (const _ of restored.messages);
-  if (restored.written().sha256 !== saved.written().sha256)
+  if (restored.digest().sha256 !== saved.digest().sha256)
     throw verificationFailed(`the content of ${spec.name} differs from what was written`);
 }
 

@@ -20,6 +20,6 @@ export function digestMessages(from: AsyncIterable<RestoredMessage>) {
   return {
     messages: messages(),
     /** Call once, after `messages` is exhausted. */
-    written: (): StreamDigest => ({ count, sha256: hash.digest("hex") }),
+    digest: (): StreamDigest => ({ count, sha256: hash.digest("hex") }),
   };
 }

@@ -76,9 +76,9 @@ async function verifyContent({ nc, manifest, written }: VerifyRestoreOptions, pa
   const { firstSeq, lastSeq } = await streamState(nc, stream);
   if (lastSeq < manifest.stores[part].lastSeq) throw verificationFailed(`${stream} ends early, at sequence ${lastSeq}`);
   const read = digestMessages(readBack(nc, manifest.space, stream, firstSeq, lastSeq));
-  // Iterating computes the digest. Despite its name, `read.written()` then describes what was read back.
+  // Iterating computes the digest.
   for await (const _ of read.messages);
-  const { count, sha256 } = read.written();
+  const { count, sha256 } = read.digest();
   if (count !== written[part].count)
     throw verificationFailed(`${stream} has ${count} messages, expected ${written[part].count}`);
   if (sha256 !== written[part].sha256)

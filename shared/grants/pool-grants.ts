@@ -5,13 +5,13 @@ import { spaceSubjects } from "../protocol/base/subjects.ts";
 import { endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { JOURNAL_QUEUE, factFilter } from "../protocol/journal/subjects.ts";
 import { recordFilter } from "../protocol/ledger/record-kinds.ts";
-import { WorkerCommand, workedEndpoints, workerCommandFilters } from "../protocol/pool/subjects.ts";
+import { WorkerCommand, workerEndpointsOf, workerCommandFilters } from "../protocol/pool/subjects.ts";
 import { Account, type HolderScope, type Row, pub, queueSub } from "./row.ts";
 
 const { Front: front, Store: store } = Account;
 
 export const workerRows = ({ space, holder }: HolderScope, capabilities: readonly string[]): Row[] =>
-  workedEndpoints(capabilities).flatMap((endpoint) =>
+  workerEndpointsOf(capabilities).flatMap((endpoint) =>
     Object.values(WorkerCommand).map((command) =>
       pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), "§13.5 work on the endpoint's pools"),
     ),

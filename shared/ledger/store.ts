@@ -6,7 +6,7 @@
  */
 import type { z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
-import { hotSchema } from "../protocol/base/hot-schema.ts";
+import { withFastPath } from "../protocol/base/hot-schema.ts";
 import { isPrunable } from "../protocol/ledger/families.ts";
 
 /** The unvalidated result of a read. `marker` is a KV delete or purge marker. */
@@ -78,7 +78,7 @@ export function parseLedgerRow<Schema extends z.ZodType>(
     if (isPrunable(bucket, key)) return undefined;
     throw corrupt(key, "was deleted, but rows of this kind are permanent");
   }
-  const parsed = hotSchema(schema).safeParse(raw.value);
+  const parsed = withFastPath(schema).safeParse(raw.value);
   if (!parsed.success) throw corrupt(key, parsed.error.issues[0]?.message ?? "does not parse");
   return { value: parsed.data, revision: raw.revision };
 }

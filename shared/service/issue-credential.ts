@@ -9,7 +9,7 @@ import { UNLIMITED } from "../broker/connection/self-minted-credential.ts";
 import { PROFILES } from "../grants/matrix.ts";
 import { recordRootCredential } from "../ledger/credentials/record.ts";
 import { type Holder, activateSelf, isDaemon } from "../ledger/lifecycle/daemon-lifecycle.ts";
-import { takeEpoch } from "../ledger/lifecycle/epoch.ts";
+import { beginNextEpoch } from "../ledger/lifecycle/epoch.ts";
 import type { LedgerStore } from "../ledger/store.ts";
 import { readHead } from "../ledger/transitions.ts";
 import type { DaemonCredentialAnswer, DaemonCredentialArgs } from "../protocol/api/identity-shapes.ts";
@@ -55,7 +55,7 @@ export async function issueDaemonCredential(
 async function resolveEpoch(ledger: LedgerStore, holder: Holder, requested: number | undefined): Promise<number> {
   if (requested === undefined) {
     await activateSelf(ledger, holder);
-    return takeEpoch(ledger, holder.principal, holder.uid);
+    return beginNextEpoch(ledger, holder.principal, holder.uid);
   }
   const head = await readHead(ledger, holder.principal);
   if (requested <= (head?.value.processEpoch ?? 0)) return requested;

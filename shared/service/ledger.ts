@@ -9,7 +9,7 @@ import { createBootstrapRecorder } from "../ledger/credentials/bootstrap.ts";
 import { recordRootCredential } from "../ledger/credentials/record.ts";
 import { createKeyedTaskQueue } from "../ledger/keyed-queue.ts";
 import { type Holder, activateSelf } from "../ledger/lifecycle/daemon-lifecycle.ts";
-import { takeEpoch } from "../ledger/lifecycle/epoch.ts";
+import { beginNextEpoch } from "../ledger/lifecycle/epoch.ts";
 import type { LedgerStore } from "../ledger/store.ts";
 import { DaemonEnterAnswer } from "../protocol/api/auth-shapes.ts";
 import { CotalError, ErrorCode } from "../protocol/base/errors.ts";
@@ -48,7 +48,7 @@ export function localLedger(store: LedgerStore, me: Holder, writer: Holder): Dae
     begin: async (entries) => {
       await activateSelf(store, me);
       await activateSelf(store, writer);
-      const epoch = await takeEpoch(store, me.principal, me.uid);
+      const epoch = await beginNextEpoch(store, me.principal, me.uid);
       for (const entry of entries) await record(entry);
       return epoch;
     },

@@ -100,7 +100,7 @@ export type CalloutRequest = {
   /** When the server stops waiting, in Unix seconds. */
   readonly expires: number;
   /** The curve key that decrypted the request and must encrypt the response. `undefined` if it was unencrypted. */
-  readonly sealedFor: CurveKey | undefined;
+  readonly encryptionKey: CurveKey | undefined;
 };
 
 export type ReadRequest =
@@ -143,7 +143,7 @@ export function readCalloutRequest(bytes: Uint8Array, sender: string | undefined
       client: nats.client_info,
       options: nats.connect_opts,
       expires: exp,
-      sealedFor: decrypted.by,
+      encryptionKey: decrypted.by,
     },
   };
 }
@@ -211,8 +211,8 @@ function response(
     signer,
   );
   const bytes = Buffer.from(text);
-  const { sealedFor } = request;
-  if (sealedFor === undefined) return bytes;
+  const { encryptionKey } = request;
+  if (encryptionKey === undefined) return bytes;
   const { xkey } = request.server;
   if (xkey === undefined) {
     throw new CotalError(ErrorCode.FailedPrecondition, "the request has no curve key to encrypt the response to", {
@@ -220,7 +220,7 @@ function response(
       next: "set the curve key (xkey) in the auth account's claims",
     });
   }
-  return sealedFor.seal(xkey, bytes);
+  return encryptionKey.seal(xkey, bytes);
 }
 
 const CONTROL = /[\p{Cc}\u2028\u2029]+/gu;

@@ -5,7 +5,7 @@
 import { Account } from "../grants/row.ts";
 import { dotForm } from "../protocol/base/principals.ts";
 import type { ConnectionLimits } from "../protocol/chat/space-settings.ts";
-import { servingPrincipal } from "../protocol/ledger/endpoint-rows.ts";
+import { instancePrincipal } from "../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLogin } from "../protocol/ledger/login-rows.ts";
 import { type MintRequest, mintUser } from "./jwt.ts";
 import type { SigningKey } from "./keys.ts";
@@ -27,7 +27,7 @@ export function instancePermissions(
   limits: ConnectionLimits,
 ): Pick<MintRequest<"service">, "scope" | "limits" | "name"> {
   const { endpoint, instanceId, epoch, commands, inboxNonce } = login;
-  const holder = { principal: servingPrincipal(login.host.owner, instanceId), uid: instanceId };
+  const holder = { principal: instancePrincipal(login.host.owner, instanceId), uid: instanceId };
   const subs = limits.subs === -1 ? -1 : limits.subs + commands.length * SUBSCRIPTIONS_PER_COMMAND;
   return {
     scope: { space, holder, inboxNonce, endpoint, instanceId, epoch, commands },

@@ -9,7 +9,7 @@ import { type NatsConnection, connect } from "@nats-io/transport-node";
 import { NO_SUBJECT_CACHE } from "../../services/trust/server-config.ts";
 import { watchDenials } from "../../shared/client/session/denials.ts";
 import { type EndpointClient, createEndpointClient } from "../../shared/client/rpc/endpoint-client.ts";
-import { type Rail, createRail } from "../../shared/client/rpc/rail.ts";
+import { type RequestTransport, createTransport } from "../../shared/client/rpc/transport.ts";
 import { pooledRandom } from "../../shared/client/random.ts";
 import { agentRows } from "../../shared/grants/client-profiles.ts";
 import { serviceRows } from "../../shared/grants/daemon-profiles.ts";
@@ -36,7 +36,7 @@ export type CallWorld = {
   readonly inboxPrefix: string;
   /** An unrestricted connection. */
   readonly open: NatsConnection;
-  readonly newRail: () => Rail;
+  readonly newTransport: () => RequestTransport;
   readonly newClient: () => EndpointClient;
   /** Starts the next of four single-instance servers. The first also serves the floor and the reads. */
   readonly addServer: () => Promise<void>;
@@ -77,8 +77,8 @@ export async function openCallWorld(crowd: number): Promise<CallWorld> {
   const nc = await dial("caller", { inboxPrefix: prefix });
   const open = await dial(OPEN_USER);
   const denials = watchDenials(nc);
-  const newRail = (): Rail =>
-    createRail({ nc, space: SPACE, caller, name: "bench", inboxPrefix: prefix, denials, random: pooledRandom() });
+  const newTransport = (): RequestTransport =>
+    createTransport({ nc, space: SPACE, caller, name: "bench", inboxPrefix: prefix, denials, random: pooledRandom() });
   const running: { readonly stop: () => Promise<void> }[] = [];
   const end = async (): Promise<void> => {
     for (const server of running.splice(0)) await server.stop();
@@ -88,8 +88,8 @@ export async function openCallWorld(crowd: number): Promise<CallWorld> {
     caller,
     inboxPrefix: prefix,
     open,
-    newRail,
-    newClient: () => createEndpointClient({ rail: newRail() }),
+    newTransport,
+    newClient: () => createEndpointClient({ transport: newTransport() }),
     addServer: async () => {
       const at = running.length;
       const first = at === 0 ? { floor: { user: FLOOR_USER, instance: floor } } : {};

@@ -140,13 +140,16 @@ async function rate(count: number, one: Job): Promise<number> {
 }
 
 /** Measures the memory of unanswered calls and checks the pending limit. */
-async function flights({ open, newRail }: CallWorld, { flight, flights: count }: CallSizes): Promise<Both<number>> {
+async function flights(
+  { open, newTransport }: CallWorld,
+  { flight, flights: count }: CallSizes,
+): Promise<Both<number>> {
   // Without a subscriber the broker would immediately report no responders.
   const deaf = { callback: () => undefined };
   const subjects = [endpointSubjects(SPACE).serveOne(SILENT, COMMAND), BARE_SILENT];
   const silent = subjects.map((subject) => open.subscribe(subject, deaf));
   await open.flush();
-  const rail = newRail();
+  const transport = newTransport();
   const address = { route: Route.One, endpoint: SILENT, command: COMMAND } as const;
   const payload = JSON.stringify(ARGS);
   const both = await inTurn(
@@ -154,8 +157,8 @@ async function flights({ open, newRail }: CallWorld, { flight, flights: count }:
     () =>
       held(
         flight,
-        () => rail.ask({ address, args: ARGS }, FLIGHT_MS),
-        () => complete("calls that wait", rail.pending(), Math.min(flight, MOST_PENDING)),
+        () => transport.ask({ address, args: ARGS }, FLIGHT_MS),
+        () => complete("calls that wait", transport.pending(), Math.min(flight, MOST_PENDING)),
       ),
     () => held(flight, () => open.request(BARE_SILENT, payload, { timeout: FLIGHT_MS })),
   );

@@ -111,7 +111,7 @@ describe("over the store of one space", () => {
       ...over,
     });
     stops.push(pruning.stop);
-    const walks = () => events.filter(({ kind }) => kind === "walked").length;
+    const walks = () => events.filter(({ kind }) => kind === "scan-finished").length;
     return {
       events,
       bad,
@@ -135,7 +135,7 @@ describe("over the store of one space", () => {
     await walked();
     expect(await keysThere()).toEqual(keysOf([within, current]));
     expect([sum("seen"), sum("pruned")]).toEqual([4, 2]);
-    expect(events.at(-1)).toEqual({ kind: "walked", service: 0, oldestExpiredSeconds: 3600 });
+    expect(events.at(-1)).toEqual({ kind: "scan-finished", service: 0, oldestExpiredSeconds: 3600 });
     for (const userKey of [over, longOver]) {
       const left = await leaderLast(nc, stream, kvKey(auth, actorKey.natkey(userKey)));
       expect(left?.data).toHaveLength(0);
@@ -191,7 +191,7 @@ describe("over the store of one space", () => {
     const { walked, events, bad } = prune();
     await walked();
     expect(await keysThere()).toEqual(keysOf([userKey]));
-    expect(events.at(-1)).toEqual({ kind: "walked", service: 1, oldestExpiredSeconds: 100 });
+    expect(events.at(-1)).toEqual({ kind: "scan-finished", service: 1, oldestExpiredSeconds: 100 });
     expect(bad).toEqual([]);
     await checkEvidence({ space: "main", evidence: evidence() });
   });
@@ -329,7 +329,7 @@ describe("over the store of one space", () => {
         .map(({ kind }) => kind)
         .filter((kind) => kind !== "batch")
         .slice(0, 2),
-    ).toEqual(["failed", "walked"]);
+    ).toEqual(["failed", "scan-finished"]);
     expect(await keysThere()).toEqual([]);
   });
 
@@ -389,7 +389,7 @@ describe("the service", () => {
       evidence: { onPrune: (event) => events.push(event), onFence: () => undefined },
     });
     try {
-      await expect.poll(() => events.some(({ kind }) => kind === "walked"), { timeout: 10_000 }).toBe(true);
+      await expect.poll(() => events.some(({ kind }) => kind === "scan-finished"), { timeout: 10_000 }).toBe(true);
       expect(events[0]).toEqual({ kind: "batch", seen: 2, pruned: 1 });
       const left = await leaderLast(nc, stream, kvKey(auth, actorKey.natkey(current)));
       expect(left?.data.length).toBeGreaterThan(0);

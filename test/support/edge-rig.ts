@@ -31,7 +31,7 @@ import { ownerToken } from "../../shared/trust/owner.ts";
 import { memoryHolderPage } from "./chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
 import { EXECUTOR } from "./plane-dependencies.ts";
-import type { ActorLists } from "../../services/auth/plane/envelope.ts";
+import type { ActorPermissions } from "../../services/auth/plane/envelope.ts";
 
 export type EdgeRig = {
   readonly space: string;
@@ -59,7 +59,7 @@ export type EdgeRigOptions = {
   readonly policy?: EnrolPolicy;
   readonly limits?: ConnectLimits;
   /** The grant that an actor gets at first sign-in. */
-  readonly defaults?: Partial<ActorLists>;
+  readonly defaults?: Partial<ActorPermissions>;
   /** Overrides the default space rules. */
   readonly plane?: Partial<PlaneDeps>;
   /** Wraps the ledger to inject faults, add delays or observe it. */

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
 import { watchDenials } from "../../shared/client/session/denials.ts";
 import { type EndpointClient, createEndpointClient } from "../../shared/client/rpc/endpoint-client.ts";
-import { type Rail, type RailOptions, createRail } from "../../shared/client/rpc/rail.ts";
+import { type RequestTransport, type TransportOptions, createTransport } from "../../shared/client/rpc/transport.ts";
 import type { RetryClock } from "../../shared/client/rpc/retry.ts";
 import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
 import {
@@ -52,16 +52,16 @@ export async function connectToBroker(url: string, name: string): Promise<Connec
   return openConnection({ servers: [url], inboxPrefix: prefix, name, reconnect: { kind: "endless" } });
 }
 
-export type CallerRig = { readonly rail: Rail; readonly client: EndpointClient };
+export type CallerRig = { readonly transport: RequestTransport; readonly client: EndpointClient };
 
 export type CallerRigOptions = {
-  readonly rail?: Partial<RailOptions>;
+  readonly transport?: Partial<TransportOptions>;
   readonly peer?: (who: Principal) => Promise<{ readonly protocolVersion?: string } | undefined>;
   readonly clock?: Partial<RetryClock>;
 };
 
 export function callerOn(nc: NatsConnection, prefix: string, options: CallerRigOptions = {}): CallerRig {
-  const rail = createRail({
+  const transport = createTransport({
     nc,
     space: SPACE,
     caller: me,
@@ -69,12 +69,12 @@ export function callerOn(nc: NatsConnection, prefix: string, options: CallerRigO
     inboxPrefix: prefix,
     denials: watchDenials(nc),
     random: randomBytes,
-    ...options.rail,
+    ...options.transport,
   });
   const client = createEndpointClient({
-    rail,
+    transport,
     ...(options.peer === undefined ? {} : { peer: options.peer }),
     ...(options.clock === undefined ? {} : { clock: options.clock }),
   });
-  return { rail, client };
+  return { transport, client };
 }

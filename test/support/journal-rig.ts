@@ -58,7 +58,7 @@ export async function expectSettled(store: NatsConnection, endpoint: string): Pr
         const consumer = (await collect(consumersOf(store, stream))).find(
           ({ name }) => endpointOfDurable(name) === endpoint,
         );
-        return consumer?.pending === 0 && consumer.out === 0;
+        return consumer?.pending === 0 && consumer.unacked === 0;
       },
       90_000,
     );

@@ -45,7 +45,7 @@ export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<n
       expect(`${kind} ${key}`).toBe(`value ${key}`);
       const value: unknown = JSON.parse(new TextDecoder().decode(data));
       if (key === UPGRADE_MARKER) {
-        expect(value).toEqual({ v: 1, at: expect.any(Number) });
+        expect(value).toEqual({ v: 1, at: expect.any(Number) as number });
         continue;
       }
       const isValid = (FAMILIES[family] ?? []).some((schema) => schema.safeParse(value).success);

@@ -4,7 +4,7 @@ import type { LedgerStore } from "../../shared/ledger/store.ts";
 import { createKeyedTaskQueue } from "../../shared/ledger/keyed-queue.ts";
 import { GONE, LIVE, type Liveness } from "../../services/auth/plane/liveness.ts";
 import type { PlaneDeps } from "../../services/auth/plane/dependencies.ts";
-import type { ActorLists } from "../../services/auth/plane/envelope.ts";
+import type { ActorPermissions } from "../../services/auth/plane/envelope.ts";
 
 export const OWNER = `u_${"a".repeat(26)}`;
 export const STRANGER = `u_${"b".repeat(26)}`;
@@ -13,7 +13,7 @@ export const SYSTEM = `u_${"s".repeat(26)}`;
 export const NOW_MS = 1_800_000_000_000;
 export const SIGN_IN = { by: "person", issuer: "https://issuer.test", subject: "somebody", name: "Somebody" } as const;
 
-export const EVERYTHING: ActorLists = { allowSubscribe: [">"], allowPublish: [">"], capabilities: [] };
+export const EVERYTHING: ActorPermissions = { allowSubscribe: [">"], allowPublish: [">"], capabilities: [] };
 
 const tuple = (cid: number) => ({ serverId: `N${"A".repeat(55)}`, cid, userNkey: `U${"A".repeat(55)}` });
 export const EXECUTOR = { ledger: tuple(1), records: tuple(2) };

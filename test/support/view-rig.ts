@@ -174,7 +174,7 @@ export async function viewRig(options: EdgeRigOptions = {}): Promise<ViewRig> {
           client: { host: "192.0.2.7" },
           options: { auth_token: bearer, name: connId(lifecycleUid, generateNonce(randomBytes)) },
           expires: seconds() + 2,
-          sealedFor: undefined,
+          encryptionKey: undefined,
         },
         {
           space: rig.space,

@@ -5,7 +5,7 @@ import { Exit, UsageError } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
 import { oneLine, plural } from "../../output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { type Identity, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { loadProgram } from "./program-file.ts";
 import { runItem } from "./progress.ts";
 
@@ -46,12 +46,12 @@ async function answer(invocation: Invocation<{ value?: string }>, runId = "", st
   invocation.out.item({ kind: "answered", ...answered }, `Answered. Run ${runId} continues.`);
 }
 
-async function cancel(invocation: Invocation<Identity & { reason?: string }>, runId = ""): Promise<void> {
+async function cancel(invocation: Invocation<OperatorFlag & { reason?: string }>, runId = ""): Promise<void> {
   const run = await withRuns(invocation, (runs) => runs.cancel(runId, invocation.options.reason));
   invocation.out.item(runItem(run), `Cancelled run ${runId}. Its steps and agents are being stopped.`);
 }
 
-async function resume(invocation: Invocation<Identity>, runId = ""): Promise<void> {
+async function resume(invocation: Invocation<OperatorFlag>, runId = ""): Promise<void> {
   invocation.out.item(runItem(await withRuns(invocation, (runs) => runs.resume(runId))), `Resumed run ${runId}.`);
 }
 

@@ -10,7 +10,7 @@ import type { Item } from "../../output/output.ts";
 import { oneLine, tableWithHeader } from "../../output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { type Identity, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { loadProgram } from "./program-file.ts";
 import { INPUT_OPTION } from "./start.ts";
 
@@ -61,7 +61,7 @@ async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit>
   return Exit.Done;
 }
 
-async function list(invocation: Invocation<Identity>): Promise<void> {
+async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
   const { out } = invocation;
   const schedules = await withRuns(invocation, (runs) => runs.schedules());
   for (const schedule of schedules) out.item(itemOf(schedule));

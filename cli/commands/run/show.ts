@@ -7,7 +7,7 @@ import type { Output } from "../../output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../output/text.ts";
 import { ago } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { type Identity, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import {
   followRun,
   formatDuration,
@@ -20,7 +20,7 @@ import {
   waitingLines,
 } from "./progress.ts";
 
-type ListOptions = Identity & { status?: RunState[]; name?: string; schedule?: string; limit: number };
+type ListOptions = OperatorFlag & { status?: RunState[]; name?: string; schedule?: string; limit: number };
 type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
 
 const MAX_PAGE = 200;

@@ -16,7 +16,7 @@ import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-
 import { callerOf } from "../../../shared/protocol/signed/handles.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
 import type { MintRequest } from "../../../shared/trust/jwt.ts";
-import type { Claimed, KeyAdmissionOptions, KeyLogin } from "../edge/key-admission.ts";
+import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "../edge/key-admission.ts";
 import { authorizeChain, requireCredential } from "./parties.ts";
 
 type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
@@ -28,7 +28,7 @@ type Login = Pick<MintRequest<BuiltProfile>, "profile" | "scope"> & {
 /** For these logins, the sentinel's `instanceId` is the lifecycle UID of the client that is connecting. */
 export async function delegatedLogin(
   options: KeyAdmissionOptions,
-  { instanceId: uid, userKey }: Claimed,
+  { instanceId: uid, userKey }: ClaimedIdentity,
 ): Promise<KeyLogin> {
   const { space, ledger, authority } = options;
   const { holderPrincipal, sourceChain, exp } = await requireCredential(ledger, uid, userKey);

@@ -34,7 +34,7 @@ import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/trust/a
 import { denied } from "../managed/delegator.ts";
 import { retryLedgerConflicts } from "../plane/dependencies.ts";
 import { disconnectHolders } from "../plane/disconnect.ts";
-import { isServing } from "../plane/managers.ts";
+import { mayServeSessions } from "../plane/managers.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { requireCredential } from "./parties.ts";
 
@@ -106,7 +106,7 @@ async function assertPartiesCurrent(deps: DelegationDeps, grant: SessionGrant, m
   if ((await readHead(deps.ledger, holder.principal))?.value.processEpoch !== grant.holder.epoch) {
     throw artifactRefused("expired", "the session grant's holder has restarted");
   }
-  if (await isServing(deps, holder.principal.owner, grant)) return;
+  if (await mayServeSessions(deps, holder.principal.owner, grant)) return;
   throw notExecuted(ErrorCode.Unavailable, "the agent's manager is starting or has restarted", "try again shortly");
 }
 
@@ -155,7 +155,7 @@ async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalS
     if (isCode(thrown, ErrorCode.Expired)) return "superseded";
     throw thrown;
   }
-  return (await isServing(deps, row.holder.owner, row.serving)) ? undefined : "superseded";
+  return (await mayServeSessions(deps, row.holder.owner, row.serving)) ? undefined : "superseded";
 }
 
 const credentialsOf = (

@@ -124,8 +124,7 @@ async function admit(
     if (error instanceof CotalError && error.code === ErrorCode.AlreadyExists) return deny(denials.replayed, who);
     throw error;
   }
-  // `stamp` is the ledger state that the check read, which `recheck` compares with the current one.
-  return { kind: "allow", userJwt: minted, principal: who, recheck: () => options.authority.recheck(checked.stamp) };
+  return { kind: "allow", userJwt: minted, principal: who, recheck: () => options.authority.recheck(checked.snapshot) };
 }
 
 /** Clients name their connection `<uid>_<nonce>`. Returns the nonce if the name is valid and has the bearer's UID. */
@@ -138,8 +137,8 @@ function inboxNonce(name: string | undefined, { lifecycleUid }: BearerAct): stri
 type MintInput = { readonly act: BearerAct; readonly nonce: string; readonly iat: number; readonly expires: number };
 
 /**
- * Mints the JWT with the grant's commands (`opened`) and those that owners of user-owned services allow this actor. If
- * the JWT is too large, leaves out the services' commands, so that another owner cannot prevent a login.
+ * Mints the JWT with the grant's commands and those that owners of user-owned services allow this actor. If the JWT is
+ * too large, leaves out the services' commands, so that another owner cannot prevent a login.
  */
 async function mintWithServices(
   request: CalloutRequest,
@@ -148,8 +147,8 @@ async function mintWithServices(
   input: MintInput,
 ): Promise<string | Denial> {
   if (checked.serviceCommands !== undefined) {
-    const opened = { ...checked.opened, commands: [...checked.opened.commands, ...checked.serviceCommands] };
-    const minted = await mint(request, options, { ...checked, opened }, input);
+    const allowed = { ...checked.allowed, commands: [...checked.allowed.commands, ...checked.serviceCommands] };
+    const minted = await mint(request, options, { ...checked, allowed }, input);
     if (typeof minted === "string") return minted;
   }
   return mint(request, options, checked, input);
@@ -158,13 +157,13 @@ async function mintWithServices(
 async function mint(
   request: CalloutRequest,
   { space, front, connection }: AdmissionOptions,
-  { actor, opened }: PassedCheck,
+  { actor, allowed }: PassedCheck,
   { act, nonce, iat, expires }: MintInput,
 ): Promise<string | Denial> {
   const holder = { principal: principal(actor.owner, actor.actor), uid: actor.lifecycleUid };
   try {
     const { jwt } = await mintUser({
-      ...profileOf(act, { ...actor, opened }, { space, holder, inboxNonce: nonce }),
+      ...profileOf(act, { ...actor, allowed }, { space, holder, inboxNonce: nonce }),
       account: Account.Front,
       accountKey: front.account,
       signer: front.signer,
@@ -184,16 +183,16 @@ async function mint(
   }
 }
 
-/** Selects the view's profile, or `agent` without a view (§10). `opened` lists the grant's endpoint commands. */
+/** Selects the view's profile, or `agent` without a view (§10). */
 function profileOf(
   act: BearerAct,
-  { allowSubscribe, allowPublish, role, capabilities, opened }: ActorRow & Pick<PassedCheck, "opened">,
+  { allowSubscribe, allowPublish, role, capabilities, allowed }: ActorRow & Pick<PassedCheck, "allowed">,
   scope: HolderScope,
 ): Pick<MintRequest<BuiltProfile>, "profile" | "scope"> {
   switch (act.view) {
     case undefined: {
       const lists = { allowSubscribe, allowPublish, ...(role === undefined ? {} : { role }) };
-      return { profile: "agent", scope: { ...scope, ...lists, ...opened, capabilities } };
+      return { profile: "agent", scope: { ...scope, ...lists, ...allowed, capabilities } };
     }
     case View.ManagerCaller:
       return { profile: act.view, scope: { ...scope, managerInstanceId: act.managerInstanceId, capabilities } };

@@ -46,7 +46,7 @@ export type ChatRouteOptions = {
   readonly sentinel: string;
   readonly servers?: readonly string[];
   /** Maximum age of the ID token that opens a session. */
-  readonly freshSeconds: number;
+  readonly maxTokenAgeSeconds: number;
   readonly maxInFlight?: number;
   /** Epoch milliseconds. */
   readonly now: () => number;
@@ -220,8 +220,8 @@ async function serve<R extends CommonFields>(
   const { issuer, subject } = verified.person;
   const owner = ownerToken(options.ownerSecret, issuer, subject);
   const parentActor = principal(owner, CHAT_PARENT);
-  if (spec.needsRecentToken && options.now() / 1000 - verified.issued > options.freshSeconds) {
-    return { ...staleToken(options.freshSeconds), who: parentActor };
+  if (spec.needsRecentToken && options.now() / 1000 - verified.issued > options.maxTokenAgeSeconds) {
+    return { ...staleToken(options.maxTokenAgeSeconds), who: parentActor };
   }
   const person = { owner, idTokenExpires: verified.expires };
   const handled: RouteResult = await inFlight.limitOwner(owner, () =>

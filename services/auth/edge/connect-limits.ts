@@ -29,15 +29,15 @@ export const DEFAULT_LIMIT_SIZES: LimitSizes = {
   keys: 10_000,
 };
 
-export type Limited = { readonly limit: "actor" | "owner" | "host"; readonly retryAfterSeconds: number };
+export type ExceededLimit = { readonly limit: "actor" | "owner" | "host"; readonly retryAfterSeconds: number };
 
 export type ConnectLimits = {
   /** Charges an attempt to a principal. Returns the exceeded limit, if any. */
-  readonly chargePrincipal: (who: Principal) => Limited | undefined;
+  readonly chargePrincipal: (who: Principal) => ExceededLimit | undefined;
   /** Charges an attempt with an invalid bearer to its address. */
-  readonly chargeHost: (host: string | undefined) => Limited | undefined;
+  readonly chargeHost: (host: string | undefined) => ExceededLimit | undefined;
   /** Returns the limit that an attempt would exceed now, without charging it. */
-  readonly limited: (who: Principal) => Limited | undefined;
+  readonly limited: (who: Principal) => ExceededLimit | undefined;
 };
 
 export function createConnectLimits(sizes: LimitSizes, now: () => number): ConnectLimits {
@@ -45,7 +45,7 @@ export function createConnectLimits(sizes: LimitSizes, now: () => number): Conne
   const owners = createBuckets(sizes.owner, sizes.keys, now);
   const hosts = createBuckets(sizes.host, sizes.keys, now);
 
-  function limited(who: Principal): Limited | undefined {
+  function limited(who: Principal): ExceededLimit | undefined {
     const actor = actors.wait(dotForm(who));
     if (actor > 0) return { limit: "actor", retryAfterSeconds: actor };
     const owner = owners.wait(who.owner);

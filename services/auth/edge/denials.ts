@@ -8,7 +8,7 @@
  */
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { BearerFault } from "../../../shared/trust/bearer.ts";
-import type { Limited } from "./connect-limits.ts";
+import type { ExceededLimit } from "./connect-limits.ts";
 
 export const DenialReason = {
   NoBearer: "no-bearer",
@@ -70,7 +70,7 @@ const BEARER_DENIALS: Readonly<Record<BearerFault, Denial>> = {
 
 export const denials = {
   bearer: (fault: BearerFault): Denial => BEARER_DENIALS[fault],
-  limited: ({ limit, retryAfterSeconds }: Limited): Denial =>
+  limited: ({ limit, retryAfterSeconds }: ExceededLimit): Denial =>
     denial(
       DenialReason.RateLimited,
       ErrorCode.ResourceExhausted,

@@ -42,7 +42,7 @@ export type ExchangeOptions = {
   readonly idp: IdentityProvider;
   /** Verifies `dm-reader` ID tokens, which only allow reading one inbox. That view is disabled without it. */
   readonly dmReader?: DmReaderVerifier;
-  readonly authority: Pick<Authority, "enrol" | "check" | "proveAgent" | "chooseView">;
+  readonly authority: Pick<Authority, "enrol" | "check" | "verifyAgentSecret" | "chooseView">;
   /** Shared with this space's callout. */
   readonly limits: Pick<ConnectLimits, "limited">;
   readonly bearer: { readonly issuer: string; readonly audience: string; readonly signer: BearerSigner };
@@ -144,7 +144,7 @@ async function authenticate(
   if (presented.kind === AuthenticationKind.Agent) {
     const who = principal(presented.owner, actor);
     try {
-      await authority.proveAgent(who, presented.secret);
+      await authority.verifyAgentSecret(who, presented.secret);
     } catch (cause) {
       return errorResult(cause);
     }

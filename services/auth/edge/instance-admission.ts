@@ -16,12 +16,12 @@ import {
   EndpointCredentialRow,
   EndpointGateRow,
   endpointKey,
-  servingPrincipal,
+  instancePrincipal,
 } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import type { InstanceLoginRow } from "../../../shared/protocol/ledger/login-rows.ts";
 import { instancePermissions } from "../../../shared/trust/instance-jwt.ts";
 import type { Authority } from "../plane/authority-type.ts";
-import type { Claimed, KeyAdmissionOptions, KeyLogin } from "./key-admission.ts";
+import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "./key-admission.ts";
 
 type Deps = Pick<KeyAdmissionOptions, "ledger" | "now"> & { readonly authority: Pick<Authority, "check"> };
 
@@ -31,14 +31,17 @@ type CurrentInstance = Pick<AuthorityRules, "profile"> & {
   readonly record: Row<AuthorityRow> | undefined;
 };
 
-export async function instanceLogin(options: KeyAdmissionOptions, { instanceId, userKey }: Claimed): Promise<KeyLogin> {
+export async function instanceLogin(
+  options: KeyAdmissionOptions,
+  { instanceId, userKey }: ClaimedIdentity,
+): Promise<KeyLogin> {
   const login = (await readLogin(options.ledger, instanceId))?.value;
   if (login?.userKey !== userKey) throw new CotalError(ErrorCode.Expired, "this key does not serve the instance");
   const { profile, expires } = await requireInstance(options, login);
   return {
     jwt: { ...instancePermissions(login, options.space, options.connection()), profile },
     expires,
-    principal: servingPrincipal(login.host.owner, instanceId),
+    principal: instancePrincipal(login.host.owner, instanceId),
     evidence: { ...hostClaims(login), connId: connId(instanceId, login.inboxNonce) },
   };
 }

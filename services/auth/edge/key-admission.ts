@@ -31,7 +31,7 @@ export type KeyAdmissionOptions = AdmissionOptions & {
 };
 
 /** What a sentinel says about its client. Only possession of `userKey` has been verified. */
-export type Claimed = {
+export type ClaimedIdentity = {
   readonly profile: string;
   readonly owner: string;
   readonly instanceId: string;
@@ -55,7 +55,7 @@ export type KeyLogin = {
 };
 
 /** Throws unless the key may connect now. */
-export type ResolveLogin = (options: KeyAdmissionOptions, claimed: Claimed) => Promise<KeyLogin>;
+export type ResolveLogin = (options: KeyAdmissionOptions, claimed: ClaimedIdentity) => Promise<KeyLogin>;
 
 /** Returns `undefined` unless the client presents a sentinel that names a key, and holds that key. */
 export function admitByKey(
@@ -77,7 +77,10 @@ export function admitByKey(
   }));
 }
 
-function claimOf({ options: { auth_token, jwt, sig }, client: { nonce } }: CalloutRequest): Claimed | undefined {
+function claimOf({
+  options: { auth_token, jwt, sig },
+  client: { nonce },
+}: CalloutRequest): ClaimedIdentity | undefined {
   if (auth_token !== undefined || jwt === undefined || sig === undefined || !nonce) return undefined;
   const verified = verifiedClaims(Buffer.from(jwt), MAX_SENTINEL_BYTES, ACCOUNT_NKEY);
   if (!verified.ok) return undefined;

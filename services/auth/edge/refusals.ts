@@ -6,7 +6,7 @@
 import { type CotalError, ErrorCode, type Outcome } from "../../../shared/protocol/base/errors.ts";
 import { RATE_LIMITED } from "../../../shared/protocol/api/exchange-shapes.ts";
 import type { SelectionRefusal } from "../plane/managers.ts";
-import type { Limited } from "./connect-limits.ts";
+import type { ExceededLimit } from "./connect-limits.ts";
 import { ProofFault } from "./idp.ts";
 
 export type FaceResponse = {
@@ -55,7 +55,7 @@ export function refusalOf({ code, message, next, outcome }: CotalError): FaceRes
   });
 }
 
-export function rateLimited({ limit, retryAfterSeconds }: Limited): FaceResponse {
+export function rateLimited({ limit, retryAfterSeconds }: ExceededLimit): FaceResponse {
   return {
     status: 429,
     headers: { "retry-after": String(retryAfterSeconds) },

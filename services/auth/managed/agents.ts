@@ -21,7 +21,7 @@ import { readActor } from "../plane/actor-reads.ts";
 import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "../plane/dependencies.ts";
 import { enrolForwarded } from "../plane/enrol.ts";
-import { type ActorLists, excessDelegation, excessPermission } from "../plane/envelope.ts";
+import { type ActorPermissions, excessDelegation, excessPermission } from "../plane/envelope.ts";
 import { takeOverActor } from "../plane/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
@@ -30,7 +30,7 @@ import { requireRun } from "./runs.ts";
 const { Spawn, AssignRoles } = CapabilityName;
 
 type AgentRow = ActorRow & { readonly parent: NonNullable<ActorRow["parent"]> };
-type Spawner = { readonly parent: ActorRow; readonly limit: ActorLists };
+type Spawner = { readonly parent: ActorRow; readonly limit: ActorPermissions };
 
 export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
   const spawner = await resolveSpawner(deps, args.spawner);
@@ -99,7 +99,7 @@ async function resolveSpawner({ ledger }: PlaneDeps, spawner: AgentEnrolArgs["sp
   return { parent: starter, limit: lists };
 }
 
-function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): ActorLists {
+function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): ActorPermissions {
   const { actor, allowSubscribe, allowPublish, role } = args;
   const personal = args.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
   if (personal !== undefined) {

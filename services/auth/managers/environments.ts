@@ -54,17 +54,17 @@ export async function admitEnvironment(deps: PlaneDeps, args: AdmitArgs): Promis
   return ref;
 }
 
-type Proof = Omit<Extract<RegisterArgs, { family: typeof family }>, "family" | "request">;
+type EnvironmentSecrets = Omit<Extract<RegisterArgs, { family: typeof family }>, "family" | "request">;
 
 /** An unknown environment and a wrong secret get the same error. */
-export async function requireBootstrap(ledger: LedgerStore, proof: Proof): Promise<AuthorityRef> {
+export async function requireBootstrap(ledger: LedgerStore, proof: EnvironmentSecrets): Promise<AuthorityRef> {
   const ref = refOf(proof.owner, proof.environmentId);
   if ((await readAuthority(ledger, ref.instanceId))?.value.bootstrap?.digest === proof.bootstrapDigest) return ref;
   throw notExecuted(ErrorCode.Unauthenticated, "invalid environment or secret", NEXT);
 }
 
 /** Authenticates an environment's manager. The first to present the bootstrap secret registers its own secret. */
-export async function proveEnvironment(deps: PlaneDeps, proof: Proof): Promise<AuthorityRef> {
+export async function authenticateEnvironment(deps: PlaneDeps, proof: EnvironmentSecrets): Promise<AuthorityRef> {
   const { managerDigest } = proof;
   const ref = await requireBootstrap(deps.ledger, proof);
   const found = await requireAuthority(deps, ref);

@@ -26,7 +26,7 @@ import type {
 import { denied, requireDelegator } from "../managed/delegator.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 import { servingDeps } from "../plane/serving.ts";
-import { proveEnvironment } from "./environments.ts";
+import { authenticateEnvironment } from "./environments.ts";
 
 export type RegistrationDeps = PlaneDeps & {
   readonly platformOwner: string;
@@ -36,7 +36,8 @@ export type RegistrationDeps = PlaneDeps & {
 const endpoint = EndpointName.Manager;
 
 export async function registerManager(deps: RegistrationDeps, args: RegisterArgs): Promise<Registration> {
-  if (args.family === "environment-manager") return runStep(deps, await proveEnvironment(deps, args), args.request);
+  if (args.family === "environment-manager")
+    return runStep(deps, await authenticateEnvironment(deps, args), args.request);
   const { family, owner, actor, installation, name, request } = args;
   const { value: grant } = await requireDelegator(deps.ledger, { owner, actor }, Scope.Supervise);
   if (grant.kind !== "interactive") throw denied("only a person may run a manager", "sign in: cotal login");

@@ -11,7 +11,7 @@ import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.t
 import type { Call } from "../../../shared/client/rpc/caller.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { instancePrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
@@ -100,7 +100,7 @@ async function authenticateEnvironment(options: RegistrationRouteOptions, body: 
   const { space: _, bootstrapSecret, secret, ...args } = parsed;
   const digests = { bootstrapDigest: hash("sha256", bootstrapSecret), managerDigest: hash("sha256", secret) };
   const { instanceId } = await requireBootstrap(options.ledger, { ...args, ...digests });
-  const exceeded = options.limits.chargePrincipal(servingPrincipal(args.owner, instanceId));
+  const exceeded = options.limits.chargePrincipal(instancePrincipal(args.owner, instanceId));
   return exceeded === undefined ? { family: "environment-manager", ...args, ...digests } : rateLimited(exceeded);
 }
 

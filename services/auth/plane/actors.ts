@@ -23,10 +23,10 @@ import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { ActorAdministration, Grant, ListedActors } from "./authority-type.ts";
-import { enterDaemon } from "./daemons.ts";
+import { recordDaemonCredentials } from "./daemons.ts";
 import { createServing } from "./serving.ts";
 import { assertNotReservedName } from "./enrol.ts";
-import { type ActorLists, excessPermission, normalisePermissions } from "./envelope.ts";
+import { type ActorPermissions, excessPermission, normalisePermissions } from "./envelope.ts";
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
 import { type PlaneDeps, assertHoldsPlane, retryLedgerConflicts } from "./dependencies.ts";
 import { activateForRetirement, tryActorRetirement, finishActorRetirement } from "./retire.ts";
@@ -78,7 +78,7 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
     },
     operations: (cursor) => listFrozenGates(deps, cursor),
     list: (page) => list(deps, page),
-    enterDaemon: (caller, args) => enterDaemon(deps, caller, args),
+    recordDaemonCredentials: (caller, args) => recordDaemonCredentials(deps, caller, args),
     serving: createServing(deps),
   };
 }
@@ -200,11 +200,11 @@ async function parentOf(
 async function narrowOnce(
   deps: PlaneDeps,
   who: Principal,
-  lists: Partial<ActorLists>,
+  lists: Partial<ActorPermissions>,
 ): Promise<GrantResult & { readonly narrowed: NarrowedAcl }> {
   const found = await requireActive(deps, who);
   const { role = found.value.role, ...overrides } = lists;
-  const next: ActorLists = {
+  const next: ActorPermissions = {
     allowSubscribe: overrides.allowSubscribe ?? found.value.allowSubscribe,
     allowPublish: overrides.allowPublish ?? found.value.allowPublish,
     capabilities: overrides.capabilities ?? found.value.capabilities,

@@ -26,7 +26,7 @@ import type { Row } from "../../../shared/ledger/store.ts";
 import type { Manager, SelectionRefusal } from "./managers.ts";
 import type { UnfinishedOperationPage } from "./operations.ts";
 import type { RetirementProgress } from "./retire.ts";
-import type { ActorLists } from "./envelope.ts";
+import type { ActorPermissions } from "./envelope.ts";
 
 /** The identity claims (`act`) of a verified bearer (§10). */
 export type BearerAct = WithoutName<Bearer>;
@@ -47,7 +47,7 @@ export type EnrolledActor = {
   readonly rootExpires: number;
 };
 
-/** The row revisions that a successful `check` read. It returns them as `stamp`, to pass unchanged to `recheck`. */
+/** The row revisions that a successful `check` read. Pass them unchanged to `recheck`. */
 export type CheckSnapshot = {
   readonly act: BearerAct;
   readonly actorRevision: number;
@@ -62,12 +62,12 @@ export type BearerCheck =
       readonly ok: true;
       readonly actor: ActorRow;
       /** The commands that the actor's capabilities allow. Empty for a bearer with a view. */
-      readonly opened: AllowedCommands;
+      readonly allowed: AllowedCommands;
       /** Further commands that the owners of services allow. */
       readonly serviceCommands?: AllowedCommands["commands"] | undefined;
       /** Expiry of the root credential in Unix seconds. */
       readonly rootExpires: number;
-      readonly stamp: CheckSnapshot;
+      readonly snapshot: CheckSnapshot;
     }
   | { readonly ok: false; readonly code: ErrorCode; readonly reason: string };
 
@@ -98,7 +98,7 @@ export type ConnectAttempt = {
 };
 
 export type Grant = Principal &
-  ActorLists & {
+  ActorPermissions & {
     readonly name: string;
     readonly kind: ActorRow["kind"];
     /** The delegating actor. It must be active and hold every permission in this grant. */
@@ -126,14 +126,14 @@ export type Authority = {
    */
   readonly enrol: (who: Principal, signIn: SignIn) => Promise<EnrolledActor>;
   /** Verifies a managed agent's secret. Every mismatch throws the same `unauthenticated` error. */
-  readonly proveAgent: (who: Principal, secret: string) => Promise<void>;
+  readonly verifyAgentSecret: (who: Principal, secret: string) => Promise<void>;
   /** Authorises a view and returns its bearer claim, without writing. Throws like `enrol` if the grant is unusable. */
   readonly chooseView: (who: Principal, by: SignIn["by"], request: ViewRequest) => Promise<ViewDecision>;
   readonly managersOf: (owner: string) => Promise<readonly Manager[]>;
   /** Checks a bearer against the ledger. Called on connect, and by the exchange after signing. */
   readonly check: (act: BearerAct) => Promise<BearerCheck>;
   /** Confirms that a check still holds, between signing a response and sending it. */
-  readonly recheck: (stamp: CheckSnapshot) => Promise<{ readonly ok: true } | AuthRejection>;
+  readonly recheck: (snapshot: CheckSnapshot) => Promise<{ readonly ok: true } | AuthRejection>;
   /**
    * Records the connection's user key and updates the ACL row to match the JWT. Throws `already-exists` for a replayed
    * user key and `conflict` if the update keeps losing races.
@@ -148,7 +148,7 @@ export type ActorRevocation = RetirementProgress & { readonly uid: string; reado
 /** Administrative commands of the `auth` endpoint. */
 export type ActorAdministration = {
   readonly grant: (grant: Grant) => Promise<UpdatedActor>;
-  readonly narrow: (who: Principal, lists: Partial<ActorLists>) => Promise<UpdatedActor>;
+  readonly narrow: (who: Principal, lists: Partial<ActorPermissions>) => Promise<UpdatedActor>;
   /** Denies new connections, closes existing ones, and reports what could be confirmed. */
   readonly revoke: (who: Principal) => Promise<ActorRevocation>;
   /**
@@ -163,7 +163,7 @@ export type ActorAdministration = {
   /** Lists unfinished activations, takeovers and retirements, by finding the frozen gates in one page of gates. */
   readonly operations: (cursor: number | undefined) => Promise<UnfinishedOperationPage>;
   /** Records the calling daemon's credentials in the ledger. */
-  readonly enterDaemon: (caller: Caller, args: DaemonEnterArgs) => Promise<{ readonly epoch?: number }>;
+  readonly recordDaemonCredentials: (caller: Caller, args: DaemonEnterArgs) => Promise<{ readonly epoch?: number }>;
   /** Runs one ledger step of an endpoint registration for the provisioner. */
   readonly serving: (caller: Caller, args: ServingArgs) => Promise<ServingAnswer>;
   readonly list: (page: { owner?: string | undefined; cursor?: number | undefined }) => Promise<ListedActors>;

@@ -70,7 +70,7 @@ export function createCheck(deps: CheckDeps): Pick<Authority, "check" | "recheck
       const rechecked = await check(snapshot.act);
       if (!rechecked.ok) return rechecked;
       // The JWT was minted from this revision of the actor row.
-      if (rechecked.stamp.actorRevision === snapshot.actorRevision) return { ok: true };
+      if (rechecked.snapshot.actorRevision === snapshot.actorRevision) return { ok: true };
       const { owner, actor } = snapshot.act;
       return reject(ErrorCode.Conflict, `the grant of ${owner}.${actor} changed while it was connecting`);
     },
@@ -141,10 +141,10 @@ async function decide(
     return reject(ErrorCode.PermissionDenied, `${dotForm(who)} may not connect: ${violation}`);
   const viewRejection = await viewRefusal(deps, act, row.value);
   if (viewRejection !== undefined) return viewRejection;
-  const opened = await allowedCommands(deps, act, row.value);
+  const allowed = await allowedCommands(deps, act, row.value);
   const serviceCommands = commandsOfPolicy(policy);
   const snapshot = { act, actorRevision: row.revision, rows };
-  return { ok: true, actor: row.value, opened, serviceCommands, rootExpires: root.value.exp, stamp: snapshot };
+  return { ok: true, actor: row.value, allowed, serviceCommands, rootExpires: root.value.exp, snapshot };
 }
 
 /** A damaged caller policy allows nothing, and does not prevent the login. */

@@ -47,11 +47,11 @@ export type ClaimConnections = {
   /** Resolves with the first failure of either connection. They never reconnect. */
   readonly ended: Promise<unknown>;
   /** Milliseconds until the credentials are due for renewal. */
-  readonly freshMs: number;
+  readonly renewInMs: number;
   readonly close: () => Promise<void>;
 };
 
-export type HolderTasks = {
+export type PlaneTasks = {
   readonly stop: () => Promise<void>;
   /** Resolves with the error if the tasks fail, which gives up the claim. */
   readonly ended: Promise<unknown>;
@@ -67,7 +67,7 @@ export type ClaimDeps = {
   readonly openConnections: () => Promise<ClaimConnections>;
   readonly onState: (state: ClaimState) => void;
   /** Starts the tasks that only the holder runs. They are stopped before the claim is released. */
-  readonly whileHeld: () => Promise<HolderTasks>;
+  readonly whileHeld: () => Promise<PlaneTasks>;
   readonly now: () => number;
   readonly retryMs?: number;
 };
@@ -191,9 +191,9 @@ async function claimOnce(
   }
 }
 
-async function waitForEnd({ ended, freshMs }: ClaimConnections, stopping: AbortSignal): Promise<ClaimState> {
+async function waitForEnd({ ended, renewInMs }: ClaimConnections, stopping: AbortSignal): Promise<ClaimState> {
   const finished = new AbortController();
-  const released = sleep(freshMs, undefined, { signal: AbortSignal.any([stopping, finished.signal]) })
+  const released = sleep(renewInMs, undefined, { signal: AbortSignal.any([stopping, finished.signal]) })
     .catch(() => undefined)
     .then((): ClaimState => ({ kind: "let-go" }));
   const lost = ended.then((cause): ClaimState => ({ kind: "lost", cause }));

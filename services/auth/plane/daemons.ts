@@ -12,7 +12,7 @@ import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const ALLOWED_DAEMONS: ReadonlySet<string> = new Set(["provisioner", "delivery"]);
 
-export async function enterDaemon(
+export async function recordDaemonCredentials(
   deps: PlaneDeps,
   caller: Caller,
   args: DaemonEnterArgs,

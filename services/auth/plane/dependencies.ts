@@ -9,7 +9,7 @@ import type { Principal, RandomBytes } from "../../../shared/protocol/base/princ
 import type { Executor } from "../../../shared/ledger/lifecycle/takeover-stage.ts";
 import type { ActorRow, ConnectionTuple } from "../../../shared/protocol/ledger/actor-rows.ts";
 import type { Liveness } from "./liveness.ts";
-import type { ActorLists } from "./envelope.ts";
+import type { ActorPermissions } from "./envelope.ts";
 import type { RemotePlane } from "./remote-plane.ts";
 import type { Settle } from "../../../shared/ledger/lifecycle/obligations.ts";
 
@@ -73,7 +73,7 @@ export type PlaneDeps = {
   readonly isReservedOwner: (owner: string) => boolean;
   readonly policy: EnrolPolicy;
   /** Permissions of actors created under the `auto` policy. */
-  readonly defaults: ActorLists;
+  readonly defaults: ActorPermissions;
   /** The `cli` actor of the development issuer's user, if that issuer is enabled. */
   readonly developer?: Principal | undefined;
   /** Maximum number of actors that an owner can create by signing in. */

@@ -5,7 +5,7 @@ import { LEDGER_CONCURRENCY } from "../../../shared/ledger/store.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
 import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { instancePrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
@@ -43,7 +43,7 @@ export async function hostedInstances(
   };
   const logins = await hostedLogins(ledger, uid, now());
   const found = await mapConcurrent(logins, LEDGER_CONCURRENCY, async ({ host, instanceId }) =>
-    (await isAllowed(instanceId)) ? [] : [servingPrincipal(host.owner, instanceId)],
+    (await isAllowed(instanceId)) ? [] : [instancePrincipal(host.owner, instanceId)],
   );
   return found.flat();
 }

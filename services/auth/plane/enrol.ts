@@ -154,7 +154,11 @@ const noGrant = (who: Principal): CotalError =>
   );
 
 /** Verifies the secret of an agent launched by a manager (§10). All failures look alike, to hide which actors exist. */
-export async function proveAgent({ ledger }: Pick<PlaneDeps, "ledger">, who: Principal, secret: string): Promise<void> {
+export async function verifyAgentSecret(
+  { ledger }: Pick<PlaneDeps, "ledger">,
+  who: Principal,
+  secret: string,
+): Promise<void> {
   const row = (await readActor(ledger, principal(who.owner, who.actor)))?.value;
   if (row === undefined) throw invalidAgentSecret();
   assertSecret(row, secret);

@@ -10,7 +10,7 @@ import {
 } from "../../../shared/protocol/endpoint/capabilities.ts";
 
 /** An actor's permissions. Channel entries may contain NATS wildcards. */
-export type ActorLists = {
+export type ActorPermissions = {
   readonly allowSubscribe: readonly string[];
   readonly allowPublish: readonly string[];
   readonly role?: string | undefined;
@@ -18,7 +18,7 @@ export type ActorLists = {
 };
 
 /** Describes a permission that the child has and the parent lacks, or returns `undefined`. */
-export function excessPermission(parent: ActorLists, child: ActorLists): string | undefined {
+export function excessPermission(parent: ActorPermissions, child: ActorPermissions): string | undefined {
   const reads = child.allowSubscribe.find((entry) => containedIn(parent.allowSubscribe, entry) === undefined);
   if (reads !== undefined) return `it reads ${reads}`;
   const posts = child.allowPublish.find((entry) => containedIn(parent.allowPublish, entry) === undefined);
@@ -31,13 +31,13 @@ export function excessPermission(parent: ActorLists, child: ActorLists): string 
 }
 
 /** Like `excessPermission`, but a parent with `assign-roles` may delegate any role. */
-export function excessDelegation(parent: ActorLists, child: ActorLists): string | undefined {
+export function excessDelegation(parent: ActorPermissions, child: ActorPermissions): string | undefined {
   const assignsRoles = parent.capabilities.includes(CapabilityName.AssignRoles);
   return excessPermission(parent, assignsRoles ? { ...child, role: undefined } : child);
 }
 
 /** Returns the canonical form, so that equal grants produce equal rows. */
-export function normalisePermissions(lists: ActorLists): {
+export function normalisePermissions(lists: ActorPermissions): {
   allowSubscribe: string[];
   allowPublish: string[];
   role?: string;

@@ -11,7 +11,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { isNoRespondersError } from "../../../shared/client/rpc/rail-errors.ts";
+import { isNoRespondersError } from "../../../shared/client/rpc/call-errors.ts";
 import { AuthCommand } from "../../../shared/grants/commands.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";

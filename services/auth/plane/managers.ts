@@ -127,7 +127,7 @@ export async function selectManager(
 }
 
 /** Whether this instance and epoch of a manager, remote or not, may serve the owner's attach sessions. */
-export async function isServing(
+export async function mayServeSessions(
   deps: ManagerDeps,
   owner: string,
   { instanceId, epoch }: Pick<Manager, "instanceId" | "epoch">,

@@ -28,8 +28,8 @@ export type Evidence = {
 
 export type PruneEvent =
   | { readonly kind: "batch"; readonly seen: number; readonly pruned: number }
-  /** A scan finished. Reports the number of service rows and how long ago the oldest other row expired. */
-  | { readonly kind: "walked"; readonly service: number; readonly oldestExpiredSeconds: number }
+  /** Reports the number of service rows and how long ago the oldest other row expired. */
+  | { readonly kind: "scan-finished"; readonly service: number; readonly oldestExpiredSeconds: number }
   /** A scan failed. The next one starts from the beginning. */
   | { readonly kind: "failed"; readonly cause: unknown }
   | { readonly kind: "stopped" };
@@ -112,7 +112,7 @@ async function scanAndPrune(deps: PruneDeps, stopping: AbortSignal): Promise<voi
     for (const { exp } of expired) oldestExpiredSeconds = Math.max(oldestExpiredSeconds, now - exp);
     const pruned = await Promise.all(expired.map(({ userKey, seq }) => purge(deps.evidence, userKey, seq)));
     deps.onEvent({ kind: "batch", seen: rows.length, pruned: pruned.filter(Boolean).length });
-    if (page.cursor === undefined) return deps.onEvent({ kind: "walked", service, oldestExpiredSeconds });
+    if (page.cursor === undefined) return deps.onEvent({ kind: "scan-finished", service, oldestExpiredSeconds });
     ({ cursor } = page);
     await pause(PAUSE_MS, stopping);
   }

@@ -27,13 +27,13 @@ const MAX_ACL_ATTEMPTS = 4;
 /** For the cache of the grant revision last copied to each ACL. The TTL ensures that a lost ACL row is rewritten. */
 const CACHE_OPTIONS = { max: 10_000, ttl: 60_000 };
 
-/** A bearer that passed its check. `stamp` holds its claims (`act`) and the grant revision that the check read. */
+/** A bearer that passed its check. `snapshot` holds its claims (`act`) and the grant revision that the check read. */
 type PassedCheck = Extract<BearerCheck, { ok: true }>;
 
 export function createRecordConnect(deps: RecordDeps): Authority["recordConnect"] {
   const synced = new LRUCache<string, CheckSnapshot["actorRevision"]>(CACHE_OPTIONS);
   const syncIfNeeded = async (checked: PassedCheck): Promise<void> => {
-    const { act, actorRevision } = checked.stamp;
+    const { act, actorRevision } = checked.snapshot;
     // A view reads no channels, so it must not change the actor's read ACL.
     if (act.view !== undefined || synced.get(act.credentialId) === actorRevision) return;
     await syncAcl(deps, checked);
@@ -46,10 +46,10 @@ export function createRecordConnect(deps: RecordDeps): Authority["recordConnect"
 
 async function recordEvidence(
   { ledger, space }: RecordDeps,
-  { stamp }: PassedCheck,
+  { snapshot }: PassedCheck,
   connect: ConnectAttempt,
 ): Promise<void> {
-  const { owner, actor, lifecycleUid, credentialId, view } = stamp.act;
+  const { owner, actor, lifecycleUid, credentialId, view } = snapshot.act;
   const row: NatkeyRow = {
     v: 1,
     space,
@@ -74,14 +74,14 @@ async function syncAcl(deps: RecordDeps, checked: PassedCheck): Promise<void> {
   return retryOnConflict(MAX_ACL_ATTEMPTS, () => syncAclOnce(deps, checked));
 }
 
-async function syncAclOnce({ ledger, now }: RecordDeps, { actor, stamp }: PassedCheck): Promise<void> {
+async function syncAclOnce({ ledger, now }: RecordDeps, { actor, snapshot }: PassedCheck): Promise<void> {
   const who: Principal = { owner: actor.owner, actor: actor.actor };
   const key = ledgerKey.acl(who, actor.lifecycleUid);
   const found = await readRow(ledger, "acl", key, AclRow);
-  const wanted = aclOf(actor, stamp.act.credentialId, now());
+  const wanted = aclOf(actor, snapshot.act.credentialId, now());
   if (found !== undefined && sameAcl(found.value, wanted)) return;
   const row = await readActor(ledger, who);
-  if (row?.revision !== stamp.actorRevision) throw grantChanged(who);
+  if (row?.revision !== snapshot.actorRevision) throw grantChanged(who);
   if (found === undefined) await ledger.create("acl", key, wanted);
   else await ledger.cas("acl", key, wanted, found.revision);
 }

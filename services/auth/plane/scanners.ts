@@ -25,7 +25,7 @@ export type ScannerConnection = {
   readonly connection: Connection;
   readonly userKey: string;
   /** Milliseconds until the credential is due for renewal. */
-  readonly freshMs: number;
+  readonly renewInMs: number;
 };
 
 export type ScannersDeps = {
@@ -101,7 +101,7 @@ export async function openScanners({ space, open, readPlane }: ScannersDeps): Pr
       claimed = row;
     },
     ended,
-    freshMs: Math.min(...connections.map(({ freshMs }) => freshMs)),
+    renewInMs: Math.min(...connections.map(({ renewInMs }) => renewInMs)),
     close: async () => {
       isLost = true;
       await close();

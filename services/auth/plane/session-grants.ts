@@ -6,7 +6,7 @@
 import { readRow } from "../../../shared/ledger/store.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
-import { isServing } from "./managers.ts";
+import { mayServeSessions } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
 export type SessionClaim = {
@@ -52,7 +52,7 @@ export async function checkSessionGrant(
     return reject(PermissionDenied, "the session is served by another endpoint or epoch");
   }
   if (row.exp <= nowSeconds) return reject(Expired, "the session has expired");
-  if (!(await isServing(deps, holder.owner, row.serving))) {
+  if (!(await mayServeSessions(deps, holder.owner, row.serving))) {
     return reject(FailedPrecondition, "the session's manager has restarted or is no longer registered");
   }
   return { ok: true, exp: row.exp };

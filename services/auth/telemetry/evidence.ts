@@ -47,8 +47,7 @@ export function evidenceTelemetry({
             seen.inc({ space }, event.seen);
             pruned.inc({ space }, event.pruned);
             break;
-          // A scan of all rows has finished.
-          case "walked":
+          case "scan-finished":
             service.set({ space }, event.service);
             oldest.set({ space }, event.oldestExpiredSeconds);
             break;

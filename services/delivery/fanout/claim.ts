@@ -22,7 +22,7 @@ export type WriterMode = { readonly state: "open" | "sealed"; readonly upTo: num
 
 const POLL_MS = 50;
 
-export type Claimed = { readonly view: View; readonly marker: Awaited<ReturnType<typeof writeMarker>> };
+export type ClaimedGroup = { readonly view: View; readonly marker: Awaited<ReturnType<typeof writeMarker>> };
 
 /** The marker fields that are constant for one writer: the group count, its instance ID and its mode. */
 export function markerIdentity(
@@ -32,7 +32,11 @@ export function markerIdentity(
   return { of: groups, by: instanceId, ...(state === "open" ? {} : { state }) };
 }
 
-export async function claim(options: GroupWriterOptions, mode: WriterMode, stopping: AbortSignal): Promise<Claimed> {
+export async function claim(
+  options: GroupWriterOptions,
+  mode: WriterMode,
+  stopping: AbortSignal,
+): Promise<ClaimedGroup> {
   const { nc, space, group, groups, writer, onEvent } = options;
   const current = await findMarker(options, stopping);
   const found = current.row === undefined ? ((await readExpiredMarker(options)) ?? current) : current;

@@ -14,7 +14,7 @@ import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { type HeldLease, type LeaseHolder, groupLease, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { keepRenewed } from "../../../shared/broker/leases/renew.ts";
+import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { HandledReports } from "../handled/reports.ts";
@@ -120,7 +120,7 @@ async function holdGroup(
   const signal = AbortSignal.any([stopping, ending.signal]);
   options.onEvent({ type: "held", group: n });
   group.isHeld = true;
-  const renewing = keepRenewed(lease, signal).finally(() => {
+  const renewing = renewUntilLost(lease, signal).finally(() => {
     ending.abort();
     group.wakeSignal.wake();
   });

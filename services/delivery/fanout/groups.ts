@@ -19,7 +19,7 @@ import {
   readLease,
   takeLease,
 } from "../../../shared/broker/leases/lease.ts";
-import { keepRenewed } from "../../../shared/broker/leases/renew.ts";
+import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
 import {
   type GroupCountSetting,
   isRegroupDue,
@@ -171,7 +171,7 @@ async function regroupWithLease(options: GroupsOptions, { wakeSignal, stopping }
   if (taken.kind !== "held") return false;
   const ending = new AbortController();
   const signal = AbortSignal.any([stopping, ending.signal]);
-  const renewing = keepRenewed(taken.hold, signal).finally(() => {
+  const renewing = renewUntilLost(taken.hold, signal).finally(() => {
     ending.abort();
     wakeSignal.wake();
   });

@@ -10,7 +10,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { contains, containedIn, covers } from "../../../shared/protocol/base/channels.ts";
-import { hotSchema } from "../../../shared/protocol/base/hot-schema.ts";
+import { withFastPath } from "../../../shared/protocol/base/hot-schema.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import {
   ChannelConfig,
@@ -44,7 +44,7 @@ export type View = {
   /** Latest revision of any read list. */
   readonly aclSeq: () => number;
   /** Latest revision of a read list in this group. */
-  readonly listsSeq: () => number;
+  readonly latestAclSeq: () => number;
   /** Increases with every change, for cache invalidation. */
   readonly version: () => number;
   /** Increases the version after a local membership write. */
@@ -69,7 +69,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
   const toSweep = new Set<string>();
   let defaults: ChannelDefaults | undefined;
   let version = 0;
-  let listsSeq = 0;
+  let latestAclSeq = 0;
 
   const updateNameIndex = (lifecycle: string, before: string | undefined, after: string | undefined): void => {
     if (before === after) return;
@@ -83,14 +83,14 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
     if (parseLifecycle(key) === undefined) return;
     version += 1;
     const before = lists.get(key);
-    const after = hotSchema(AclRow).safeParse(value).data;
+    const after = withFastPath(AclRow).safeParse(value).data;
     if (after === undefined) lists.delete(key);
     else lists.set(key, { name: after.name, allowSubscribe: after.allowSubscribe, durables: after.durables });
     updateNameIndex(key, before?.name.toLowerCase(), after?.name.toLowerCase());
     const previousPatterns = before?.allowSubscribe;
     const isNarrower = previousPatterns?.some((entry) => containedIn(after?.allowSubscribe ?? [], entry) === undefined);
     if (groupOf(key, groups) !== group) return;
-    listsSeq = seq;
+    latestAclSeq = seq;
     // `isNarrower` is undefined for a list seen for the first time (invariant 2).
     if (isNarrower ?? seq > sweptAcl) toSweep.add(key);
   });
@@ -100,7 +100,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
     // A page that was in transit can be older than this process's own write.
     if ((memberships.get(key)?.revision ?? 0) >= seq) return;
     version += 1;
-    const row = hotSchema(MemberRow).safeParse(value).data;
+    const row = withFastPath(MemberRow).safeParse(value).data;
     if (row === undefined) memberships.remove(key);
     else memberships.set({ key, revision: seq, lifecycle, row });
   });
@@ -131,7 +131,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
     toSweep,
     swept: (lifecycle) => void toSweep.delete(lifecycle),
     aclSeq: acl.seq,
-    listsSeq: () => listsSeq,
+    latestAclSeq: () => latestAclSeq,
     version: () => version,
     changed: () => {
       version += 1;

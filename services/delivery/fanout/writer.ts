@@ -129,7 +129,7 @@ async function claimAndWrite(
       wakeSignal.wake();
     // If a read list in this group changed, write the marker: its `acl` revision tells `isSwept` that the sweep is
     // done. This write drops the marker's backfill progress, so it must come after the joins above have finished.
-    if (view.listsSeq() > batching.row().acl) await commit();
+    if (view.latestAclSeq() > batching.row().acl) await commit();
   };
   const presence = createPresenceCache(nc, space);
   const targets = cachedTargets(options, view, presence);

@@ -25,11 +25,11 @@ import {
 } from "../../../shared/protocol/chat/membership-feed.ts";
 
 /** The result of one `put`: the feed's total rows, and how many rows were written and removed. */
-export type FeedPass = { readonly rows: number; readonly written: number; readonly removed: number };
+export type FeedWriteCounts = { readonly rows: number; readonly written: number; readonly removed: number };
 
 export type FeedBucket = {
   /** Makes the bucket match `entries`, then stores `view`, the scan's metadata. Throws `conflict` on a racing write. */
-  readonly put: (entries: ReadonlyMap<string, FeedEntry>, view: FeedView) => Promise<FeedPass>;
+  readonly put: (entries: ReadonlyMap<string, FeedEntry>, view: FeedView) => Promise<FeedWriteCounts>;
 };
 
 /** `entry` is `undefined` if the stored value is not a valid entry and must be overwritten. */

@@ -12,19 +12,24 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
 import { type LeaseHolder, type LeaseId, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { keepRenewed } from "../../../shared/broker/leases/renew.ts";
+import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { type CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { FEED_DUTY } from "../../../shared/protocol/base/names.ts";
 import { type FeedEntry, subscribedChannelParser, feedEntry } from "../../../shared/protocol/chat/membership-feed.ts";
 import type { Gather } from "../../../shared/broker/cluster/gather.ts";
-import { type FeedPass, createFeedBucket } from "./bucket.ts";
+import { type FeedWriteCounts, createFeedBucket } from "./bucket.ts";
 import { type DurableView, followDurable } from "./durable.ts";
 import { type LiveView, createLiveScanner } from "./live.ts";
 
 export type FeedEvent =
-  /** A scan was stored. `pass` counts its rows and writes, and `gap` is the reason if the scan was incomplete. */
-  | { readonly kind: "looked"; readonly pass: FeedPass; readonly gap: string | undefined; readonly ms: number }
+  /** A scan was stored. `gap` is the reason if it was incomplete. */
+  | {
+      readonly kind: "scanned";
+      readonly counts: FeedWriteCounts;
+      readonly gap: string | undefined;
+      readonly ms: number;
+    }
   | { readonly kind: "failed"; readonly error: CotalError };
 
 export type FeedOptions = {
@@ -69,7 +74,7 @@ async function runWithLease(options: FeedOptions, stopping: AbortSignal): Promis
       if (result.kind === "held") {
         const leaseEnded = new AbortController();
         const signal = AbortSignal.any([stopping, leaseEnded.signal]);
-        const renewing = keepRenewed(result.hold, signal).finally(() => leaseEnded.abort());
+        const renewing = renewUntilLost(result.hold, signal).finally(() => leaseEnded.abort());
         await scanLoop(options, signal);
         await renewing;
         if (result.hold.isHeld()) await result.hold.release().catch(() => undefined);
@@ -98,7 +103,7 @@ async function scanLoop(options: FeedOptions, signal: AbortSignal): Promise<void
       if (signal.aborted) return;
       const view = { v: 1, at: Date.now(), gap: liveView.gap ?? null, by: instanceId } as const;
       const rowCounts = await bucket.put(buildFeedEntries(liveView, durable), view);
-      onEvent({ kind: "looked", pass: rowCounts, gap: liveView.gap, ms: performance.now() - startedAt });
+      onEvent({ kind: "scanned", counts: rowCounts, gap: liveView.gap, ms: performance.now() - startedAt });
     } catch (thrown) {
       onEvent({ kind: "failed", error: toCotalError(thrown) });
     }

@@ -12,14 +12,14 @@ import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { type RosterEntry, readPresence } from "../../../shared/protocol/chat/presence.ts";
 import { type FollowedRow, follow } from "../fanout/follow.ts";
 import { findCandidateRecipients } from "../status/audience.ts";
-import { type InboxOwner, parseInboxOwner } from "../status/pending.ts";
+import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
 import type { Mediator } from "./dependencies.ts";
 
 export type Directory = {
   /** Online peers whose `owner.actor` matches a key filter. */
   readonly online: (filter: string) => Promise<readonly Pick<RosterEntry, "id" | "role">[]>;
   /** Every lifecycle that has an inbox. */
-  readonly inboxes: () => Promise<readonly InboxOwner[]>;
+  readonly inboxes: () => Promise<readonly ActorInbox[]>;
   /** The lifecycle keys of a channel's durable members. */
   readonly members: (channel: string) => Promise<readonly string[]>;
   /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
@@ -39,9 +39,9 @@ const MANY_SENDERS = { max: 100, ttl: 30_000 } as const;
 
 export function createDirectory({ store, space, names }: Mediator): Directory {
   // The ACL bucket keeps a delete marker for every retired actor, so it is followed instead of scanned each time.
-  const owners = new Map<string, InboxOwner>();
+  const owners = new Map<string, ActorInbox>();
   const onRow = ({ key, value }: FollowedRow): void => {
-    const [owner] = parseInboxOwner(key, value);
+    const [owner] = parseActorInbox(key, value);
     if (owner === undefined) owners.delete(key);
     else owners.set(key, owner);
   };

@@ -26,7 +26,7 @@ import { type Principal, dotForm, isLifecycleUid, principal } from "../../../sha
 import { effectiveConfig } from "../../../shared/protocol/chat/channel-config.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { type InboxOwner, parseInboxOwner } from "../status/pending.ts";
+import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
 import { readConfig, readDefaults } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";
 import { type Directory, MIN_CACHED_ROWS } from "./directory.ts";
@@ -79,10 +79,10 @@ async function channelAudience(deps: Deps, sender: string, channel: string): Pro
   ]);
   const online = new Set(peers.map(({ id }) => id));
   const memberKeys = new Set(keys);
-  const isOnline = (inbox: InboxOwner): boolean => online.has(idOf(inbox));
+  const isOnline = (inbox: ActorInbox): boolean => online.has(idOf(inbox));
   // A membership row can outlive its lifecycle or its permission to read.
-  const isReader = (inbox: InboxOwner): boolean => idOf(inbox) !== sender && covers(inbox.row.allowSubscribe, channel);
-  const isMember = (inbox: InboxOwner): boolean => memberKeys.has(inbox.lifecycle.key) && isReader(inbox);
+  const isReader = (inbox: ActorInbox): boolean => idOf(inbox) !== sender && covers(inbox.row.allowSubscribe, channel);
+  const isMember = (inbox: ActorInbox): boolean => memberKeys.has(inbox.lifecycle.key) && isReader(inbox);
   const onlineMembers = new Set(inboxes.filter((inbox) => isMember(inbox) && isOnline(inbox)).map(idOf));
   if (onlineMembers.size > 1 && peers.length >= MIN_CACHED_ROWS) {
     directory.busyChannels.set(channel, true, { ttl: busyChannelMs(peers.length) });
@@ -137,7 +137,7 @@ async function hasInbox({ isOpen, store, names }: Deps, actor: Principal): Promi
   }
   const rows = allRows(store, names.bucket.acl, { filter: `${dotForm(actor)}.*`, limit: 1, via: "leader" });
   for await (const { key, kind, data } of rows)
-    if (kind === "value" && parseInboxOwner(key, parseJson(data)).length > 0) return true;
+    if (kind === "value" && parseActorInbox(key, parseJson(data)).length > 0) return true;
   return false;
 }
 
@@ -149,5 +149,5 @@ async function isRetired({ isOpen, store, names }: Deps, actor: Principal): Prom
   return state === "retiring" || state === "retired";
 }
 
-const idOf = ({ lifecycle }: InboxOwner): string => dotForm(lifecycle.principal);
+const idOf = ({ lifecycle }: ActorInbox): string => dotForm(lifecycle.principal);
 const unknown = (reason: string): Audience => ({ state: "unknown", reason });

@@ -38,7 +38,7 @@ import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
+import { hasRedeemedHandle } from "../../../shared/ledger/handles/access.ts";
 import { isInSubtree } from "../../../shared/protocol/signed/handle-rights.ts";
 
 const PAGE_ENTRIES = 200;
@@ -109,7 +109,7 @@ function hasHandleFor({ space, store }: Mediator, caller: Caller, args: WatchArg
   const tokens = args.of === "records" ? ["record", args.kind, args.id] : ["event", args.event];
   const path = tokens.filter((token) => token !== undefined).join(".");
   const ledger = brokerLedgerStore(store, createWriter({ nc: store }), space);
-  return hasBorrowed({ space, ledger, now: Date.now }, caller, ({ reads }) =>
+  return hasRedeemedHandle({ space, ledger, now: Date.now }, caller, ({ reads }) =>
     reads.some(({ endpoint, subtree }) => endpoint === args.endpoint && isInSubtree(subtree, path)),
   );
 }

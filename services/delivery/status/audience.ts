@@ -11,7 +11,7 @@ import { covers } from "../../../shared/protocol/base/channels.ts";
 import { CopyKind } from "../../../shared/protocol/base/headers.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { type Lifecycle, MemberRow, memberOf } from "../../../shared/protocol/ledger/member-rows.ts";
-import { parseInboxOwner } from "./pending.ts";
+import { parseActorInbox } from "./pending.ts";
 
 export type CandidateRecipient = { readonly lifecycle: Lifecycle; readonly why: CopyKind };
 
@@ -96,7 +96,7 @@ async function addMentioned(
   for await (const { key, kind, data } of allRows(nc, spaceNames(space).bucket.acl, { limit: PAGE })) {
     rows += 1;
     if (rows > MAX_ROWS) return false;
-    const [inbox] = kind === "marker" ? [] : parseInboxOwner(key, parseJson(data));
+    const [inbox] = kind === "marker" ? [] : parseActorInbox(key, parseJson(data));
     if (inbox === undefined || found.has(key) || !names.has(inbox.row.name.toLowerCase())) continue;
     if (covers(inbox.row.allowSubscribe, channel)) {
       found.set(key, { lifecycle: inbox.lifecycle, why: CopyKind.Mention });

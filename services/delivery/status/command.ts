@@ -13,7 +13,7 @@ import type {
 } from "../../../shared/protocol/api/delivery-status-shapes.ts";
 import { SentKind } from "../../../shared/protocol/api/delivery-status-shapes.ts";
 import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
-import { ownPending } from "./pending.ts";
+import { callerInboxStatus } from "./pending.ts";
 import { readOwnMessage, sentSources, searchId } from "./search.ts";
 import { fanoutProgress } from "./tiers.ts";
 import { type TraceDeps, traceDequeuedRequests, traceAsk, traceChat, traceDm } from "./trace.ts";
@@ -26,7 +26,7 @@ export async function deliveryStatus(
   args: DeliveryStatusArgs,
   signal: AbortSignal,
 ): Promise<DeliveryStatusAnswer> {
-  if (args.about === "inbox") return ownPending(deps, caller);
+  if (args.about === "inbox") return callerInboxStatus(deps, caller);
   const { asOf } = await fanoutProgress(deps);
   const result =
     "seq" in args ? await traceBySequence(deps, caller, args) : await traceById(deps, caller, args.id, signal);

@@ -37,7 +37,7 @@ import {
 const PAGE = 64;
 const CONCURRENCY = 32;
 
-export type InboxOwner = { readonly lifecycle: Lifecycle; readonly row: AclRow };
+export type ActorInbox = { readonly lifecycle: Lifecycle; readonly row: AclRow };
 
 export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: PendingArgs): Promise<PendingAnswer> {
   const { store, space } = deps;
@@ -48,7 +48,7 @@ export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: Pend
     ...(cursor === undefined ? {} : { cursor }),
   });
   const inboxes = page.rows.flatMap(({ key, kind, data }) =>
-    kind === "marker" ? [] : parseInboxOwner(key, parseJson(data)),
+    kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
   );
   const members = await pendingOf(deps, inboxes);
   const queues = of === undefined && cursor === undefined ? await queuesOf(deps) : {};
@@ -56,7 +56,10 @@ export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: Pend
 }
 
 /** Throws `failed-precondition` if the caller has no inbox. */
-export async function ownPending(deps: DeliveryStatusDeps, { principal, uid }: Caller): Promise<DeliveryStatusAnswer> {
+export async function callerInboxStatus(
+  deps: DeliveryStatusDeps,
+  { principal, uid }: Caller,
+): Promise<DeliveryStatusAnswer> {
   const key = ledgerKey.acl(principal, uid);
   const progress = await fanoutProgress(deps, key);
   const inbox = await readInboxOwner(deps, { key, principal, uid });
@@ -74,16 +77,16 @@ export async function ownPending(deps: DeliveryStatusDeps, { principal, uid }: C
 export async function readInboxOwner(
   { store, space }: DeliveryStatusDeps,
   lifecycle: Lifecycle,
-): Promise<InboxOwner | undefined> {
+): Promise<ActorInbox | undefined> {
   const { acl } = spaceNames(space).bucket;
   const entry = await leaderLast(store, bucketStream(acl), kvKey(acl, lifecycle.key));
   return entry === undefined || isKvTombstone(entry.headers)
     ? undefined
-    : parseInboxOwner(lifecycle.key, parseJson(entry.data))[0];
+    : parseActorInbox(lifecycle.key, parseJson(entry.data))[0];
 }
 
 /** Parses an ACL row. The result is empty unless it belongs to a lifecycle with an inbox. */
-export function parseInboxOwner(key: string, value: unknown): InboxOwner[] {
+export function parseActorInbox(key: string, value: unknown): ActorInbox[] {
   const lifecycle = parseLifecycle(key);
   if (lifecycle === undefined) return [];
   const row = AclRow.safeParse(value).data;
@@ -92,7 +95,7 @@ export function parseInboxOwner(key: string, value: unknown): InboxOwner[] {
 
 async function pendingOf(
   { store, space }: DeliveryStatusDeps,
-  inboxes: readonly InboxOwner[],
+  inboxes: readonly ActorInbox[],
 ): Promise<MemberPending[]> {
   // Query each role's queue once, even if it has several holders.
   const roles = [...new Set(inboxes.flatMap(({ row: { role } }) => role ?? []))];

@@ -12,12 +12,12 @@ import { leaderGet, leaderNext } from "../../../shared/broker/storage/reads.ts";
 import type { Recipient, RecipientState } from "../../../shared/protocol/api/delivery-status-shapes.ts";
 import { type Post, type ReadBudget, findCopy } from "./copy.ts";
 import type { CandidateRecipient } from "./audience.ts";
-import { type InboxOwner, readInboxOwner } from "./pending.ts";
+import { type ActorInbox, readInboxOwner } from "./pending.ts";
 import {
   type GroupPositions,
   type ConsumerLocation,
   type DeliveryStatusDeps,
-  copiedFor,
+  lastCopiedSeq,
   copiesLocation,
   dmLocation,
 } from "./tiers.ts";
@@ -46,7 +46,7 @@ export async function postRecipientStatus(
   const copy = await findCopy(store, { stream: location.stream, subject: location.filter }, post, budget);
   if (copy === "unknown") return { ...recipient, state: "unknown" };
   if (copy === "absent") {
-    const fanoutHasPassed = copiedFor(fanoutPositions, lifecycle.key) >= post.seq;
+    const fanoutHasPassed = lastCopiedSeq(fanoutPositions, lifecycle.key) >= post.seq;
     return { ...recipient, state: fanoutHasPassed ? "gone" : "copying", ...times(durable) };
   }
   const state = await stateAt(store, location, durable, copy);
@@ -56,7 +56,7 @@ export async function postRecipientStatus(
 /** A direct message has no copies, so check the original. */
 export async function dmRecipientStatus(
   { store, space }: DeliveryStatusDeps,
-  { lifecycle, row }: InboxOwner,
+  { lifecycle, row }: ActorInbox,
   seq: number,
 ): Promise<Recipient> {
   const location = dmLocation(space, lifecycle);
@@ -96,7 +96,7 @@ async function stateAt(
   return first?.seq === seq ? "handed" : "unsettled";
 }
 
-const nameField = (inbox: InboxOwner | undefined) => (inbox === undefined ? {} : { name: inbox.row.name });
+const nameField = (inbox: ActorInbox | undefined) => (inbox === undefined ? {} : { name: inbox.row.name });
 
 function times({ deliveredAt, settledAt }: DurableState): Pick<Recipient, "deliveredAt" | "settledAt"> {
   return {

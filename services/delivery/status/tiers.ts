@@ -53,7 +53,7 @@ export async function pendingAt(
     const counts = await subjectCounts(store, stream, filter);
     return { ...label, state: "missing", stored: counts.bySubject.reduce((sum, [, messages]) => sum + messages, 0) };
   }
-  const { waiting, out: handed, redelivered, deliveredAt, settledAt } = found;
+  const { pending: waiting, unacked: handed, redelivered, deliveredAt, settledAt } = found;
   // `handed` counts unacknowledged deliveries. If there are any, the oldest pending message follows the ack floor.
   const from = handed > 0 ? found.floorSeq : found.deliveredSeq;
   const oldest = waiting + handed === 0 ? undefined : await leaderNext(store, stream, filter, from + 1);
@@ -100,14 +100,14 @@ export type FanoutProgress = { readonly asOf: number; readonly fanout: FanoutSta
 /** Fan-out progress and the broker's clock. Reports the group of `lifecycle`, or by default the slowest group. */
 export async function fanoutProgress(deps: DeliveryStatusDeps, lifecycle?: string): Promise<FanoutProgress> {
   const { asOf, fanout, groups } = await readGroupPositions(deps);
-  return { asOf, fanout: lifecycle === undefined ? fanout : { ...fanout, copied: copiedFor(groups, lifecycle) } };
+  return { asOf, fanout: lifecycle === undefined ? fanout : { ...fanout, copied: lastCopiedSeq(groups, lifecycle) } };
 }
 
 /** For each member group, the last chat sequence that has been copied. */
 export type GroupPositions = readonly number[];
 
 /** The last chat sequence copied for this lifecycle's group. */
-export const copiedFor = (groups: GroupPositions, lifecycle: string): number =>
+export const lastCopiedSeq = (groups: GroupPositions, lifecycle: string): number =>
   groups[groupOf(lifecycle, groups.length)] ?? 0;
 
 export async function readGroupPositions({ store, space, setting }: DeliveryStatusDeps) {

@@ -37,7 +37,7 @@ import { AnycastRow, boundedRequestId } from "../anycast/row.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { readSkipped } from "../handled/skipped-copies.ts";
 import { findCandidateRecipients } from "./audience.ts";
-import { readInboxOwner, parseInboxOwner } from "./pending.ts";
+import { readInboxOwner, parseActorInbox } from "./pending.ts";
 import { postRecipientStatus, dmRecipientStatus } from "./recipients.ts";
 import { type DeliveryStatusDeps, readGroupPositions, roleLocation } from "./tiers.ts";
 
@@ -109,7 +109,7 @@ export async function traceDm(deps: TraceDeps, entry: StoredEntry): Promise<Trac
   const to = parseSubject(entry.subject)?.rest ?? "";
   const { rows } = await rowPage(store, spaceNames(space).bucket.acl, { filter: `${to}.*`, limit: MAX_LIFECYCLES });
   const inboxes = rows.flatMap(({ key, kind, data }) =>
-    kind === "marker" ? [] : parseInboxOwner(key, parseJson(data)),
+    kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
   );
   const recipients = await mapConcurrent(inboxes, CONCURRENCY, (recipient) =>
     dmRecipientStatus(deps, recipient, entry.seq),

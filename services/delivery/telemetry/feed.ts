@@ -30,7 +30,7 @@ export function feedTelemetry({
         return log.warn("Could not update the membership feed; retrying", { space, err: event.error });
       }
       // `gap` is the reason if the scan was incomplete.
-      const { pass: counts, gap, ms } = event;
+      const { counts, gap, ms } = event;
       scans.inc({ space, result: gap === undefined ? "complete" : "partial" });
       writes.inc({ space }, counts.written + counts.removed);
       rows.set({ space }, counts.rows);

@@ -20,20 +20,24 @@ type Connect = (login: Omit<ConnectOptions, "servers">) => Promise<Connection>;
 export function attachOperation(
   connect: Connect,
   agents: HostedAgents,
-  grants: SessionGrants,
+  sessionGrants: SessionGrants,
 ): Pick<HostApi, "attach"> & { readonly closed: () => Promise<unknown> } {
   const streams = new Set<Relay["stream"]>();
-  const attach: HostApi["attach"] = async ({ agentId, holder, userKey }) => {
+  const attach: HostApi["attach"] = async ({ agentId, holder: viewer, userKey }) => {
     const agent = running(agents, agentId);
     const runner = await readyRunner(agent);
-    const [grant, key] = [await grants.sign(holder), newKey("user")];
+    const [sessionGrant, key] = [await sessionGrants.sign(viewer), newKey("user")];
     try {
-      const sentinels = await grants.redeem({ grant, holderKey: userKey, servingKey: key.publicKey });
+      const {
+        holder: viewerSentinel,
+        serving: managerSentinel,
+        servingUid: managerUid,
+      } = await sessionGrants.redeem({ grant: sessionGrant, holderKey: userKey, servingKey: key.publicKey });
       const connection = await connect({
-        ...delegatedLogin(sentinels.servingUid, key, sentinels.serving),
+        ...delegatedLogin(managerUid, key, managerSentinel),
         reconnect: { kind: "single", attempts: 3, denials: 3 },
       });
-      const { subjects, window } = grant;
+      const { subjects, window } = sessionGrant;
       const stream: Relay["stream"] = new FrameStream({
         connection,
         window,
@@ -42,13 +46,13 @@ export function attachOperation(
         incoming: ViewerFrame,
       });
       streams.add(stream);
-      void serve(agent, grant, { stream, runner }).then(() => {
+      void serve(agent, sessionGrant, { stream, runner }).then(() => {
         streams.delete(stream);
-        return grants.close(grant);
+        return sessionGrants.close(sessionGrant);
       });
-      return { agent: agent.info(), grant, sentinel: sentinels.holder };
+      return { agent: agent.info(), grant: sessionGrant, sentinel: viewerSentinel };
     } catch (thrown) {
-      void grants.close(grant);
+      void sessionGrants.close(sessionGrant);
       throw thrown;
     }
   };
@@ -57,18 +61,18 @@ export function attachOperation(
 
 async function serve(
   agent: Agent,
-  grant: SessionGrant,
+  sessionGrant: SessionGrant,
   { stream, runner }: Pick<Relay, "stream" | "runner">,
 ): Promise<void> {
   const { closing, log, telemetry } = agent.context;
-  const fields = { agent: agent.record.name, by: grant.holder.id, sessionId: grant.sessionId };
+  const fields = { agent: agent.record.name, by: sessionGrant.holder.id, sessionId: sessionGrant.sessionId };
   log.info("A viewer attached", fields);
-  const expiry = setTimeout(() => stream.end("expired"), grant.exp * 1000 - Date.now() - EXPIRY_MARGIN_MS);
+  const expiry = setTimeout(() => stream.end("expired"), sessionGrant.exp * 1000 - Date.now() - EXPIRY_MARGIN_MS);
   if (closing.aborted) stream.end("manager-restart");
   closing.addEventListener("abort", () => stream.end("manager-restart"), { signal: stream.signal });
   const onRunnerGone = (): void =>
     stream.end(agent.record.end === undefined || agent.record.end.by === "manager" ? "process-exit" : "target-despawn");
-  void runRelay({ stream, runner, from: grant.holder.id, onDropped: telemetry.outputDropped, onRunnerGone });
+  void runRelay({ stream, runner, from: sessionGrant.holder.id, onDropped: telemetry.outputDropped, onRunnerGone });
   const reason = await stream.closed;
   clearTimeout(expiry);
   telemetry.detached(reason);

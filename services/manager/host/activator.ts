@@ -7,7 +7,7 @@
 import { backoffDelay } from "../../../shared/async/backoff.ts";
 import { pause } from "../../../shared/async/wait.ts";
 import type { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
-import { workedEndpoints } from "../../../shared/protocol/pool/subjects.ts";
+import { workerEndpointsOf } from "../../../shared/protocol/pool/subjects.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import type { HostContext } from "./context.ts";
@@ -42,7 +42,7 @@ export async function activateOnDemand(
 /** Returns whether the agent was told to start or stop. */
 function adjust(agent: Agent, all: readonly PoolInfo[], activity: WeakMap<Agent, Activity>): boolean {
   const { name, persona, standby, restart } = agent.record;
-  const endpoints = workedEndpoints(persona.capabilities);
+  const endpoints = workerEndpointsOf(persona.capabilities);
   const pools = all.filter(({ endpoint }) => endpoints.includes(endpoint));
   const isNeeded = pools.some(({ depth }) => depth > 0) || restart !== undefined;
   // An item that is queued and finished between two polls never shows in `depth`, but it raises this count.

@@ -86,7 +86,7 @@ export async function advanceName(
 }
 
 /** Retires the agent that holds a name and frees the name, without access to the agent's record or process. */
-export async function abandonName(
+export async function retireAndReleaseName(
   { state, identities }: Pick<HostContext, "state" | "identities">,
   held: NameRow,
 ): Promise<void> {

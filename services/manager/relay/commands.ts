@@ -7,7 +7,7 @@ import { type Checkpoints, checkpointToken } from "../../../shared/client/checkp
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { AUTHORITIES } from "../../../shared/protocol/ledger/authority-rows.ts";
 import type { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
-import { workedEndpoints } from "../../../shared/protocol/pool/subjects.ts";
+import { workerEndpointsOf } from "../../../shared/protocol/pool/subjects.ts";
 import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
 import { callerOf } from "../../../shared/protocol/signed/handles.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
@@ -68,7 +68,7 @@ async function workedPools({ state, remote }: RelayContext, pools: readonly Pool
       ? [{ principal: { owner: remote.owner, actor: row.name }, uid: row.lifecycleUid }]
       : [],
   );
-  const endpoints = (await Promise.all(agents.map(state.capabilitiesOf))).flatMap((held) => workedEndpoints(held));
+  const endpoints = (await Promise.all(agents.map(state.capabilitiesOf))).flatMap((held) => workerEndpointsOf(held));
   return pools.filter(({ endpoint }) => endpoints.includes(endpoint));
 }
 

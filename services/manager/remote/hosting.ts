@@ -14,14 +14,14 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protoco
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { servingPrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { instancePrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
 import { AUTHORITY_DEADLINE_MS, type Registration } from "../../../shared/protocol/remote/authority-contract.ts";
 import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
 import { attachOperation } from "../attach/sessions.ts";
 import { agentError, shuttingDownError } from "../errors.ts";
 import type { HostApi } from "../host-api.ts";
 import { type HostedAgents, hostAgents } from "../host/agents.ts";
-import { abandonName, agentIdOf } from "../host/claims.ts";
+import { retireAndReleaseName, agentIdOf } from "../host/claims.ts";
 import { type HostContext, type HostSettings, hostContext } from "../host/context.ts";
 import { REPAIR_MS, repeat } from "../host/maintenance.ts";
 import { hostOperations } from "../host/operations.ts";
@@ -55,7 +55,7 @@ export function relayOn(
   { owner, instanceId, epoch }: Registration,
 ): Relay {
   addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
-  const caller = { principal: servingPrincipal(owner, instanceId), uid: instanceId };
+  const caller = { principal: instancePrincipal(owner, instanceId), uid: instanceId };
   const call = createCaller({
     nc,
     space,
@@ -138,7 +138,7 @@ async function tidyUp(context: HostContext, agents: HostedAgents, relay: Relay):
     await agents.exclusively(async () => {
       const row = await relay("readName", name);
       if (row?.manager === context.executor.instanceId && !context.files.has(row.agentId))
-        await abandonName(context, row);
+        await retireAndReleaseName(context, row);
     });
   }
 }

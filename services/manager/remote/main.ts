@@ -7,7 +7,7 @@ import { createLog } from "../../../shared/daemon/log.ts";
 import { CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { Register } from "./link.ts";
 import { type RemoteSettings, runRemoteManager } from "./manager.ts";
-import { type ManagerMessage, type RegisterReply, sendable } from "./messages.ts";
+import { type ManagerMessage, type RegisterReply, toSentError } from "./messages.ts";
 
 const stopping = new AbortController();
 process.on("SIGTERM", () => stopping.abort());
@@ -38,11 +38,11 @@ async function main(): Promise<void> {
       onReady: (instanceId) => void send({ kind: "ready", instanceId }),
       onProblem: (problem) => {
         if (!stopping.signal.aborted)
-          void send(problem ? { kind: "degraded", error: sendable(problem) } : { kind: "recovered" });
+          void send(problem ? { kind: "degraded", error: toSentError(problem) } : { kind: "recovered" });
       },
     });
   } catch (thrown) {
-    if (!stopping.signal.aborted) await send({ kind: "failed", error: sendable(toCotalError(thrown)) });
+    if (!stopping.signal.aborted) await send({ kind: "failed", error: toSentError(toCotalError(thrown)) });
   }
   process.exit();
 }

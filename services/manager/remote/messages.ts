@@ -14,7 +14,7 @@ export type ManagerMessage =
 
 export type RegisterReply = { readonly registration: Registration } | { readonly error: SentError };
 
-export const sendable = ({ code, message, next, details }: CotalError): SentError => ({
+export const toSentError = ({ code, message, next, details }: CotalError): SentError => ({
   code,
   message,
   details,

@@ -9,7 +9,7 @@ import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts
 import { isTransient, noAgentError } from "../errors.ts";
 import { type Found, runHostOperation } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
-import { abandonName } from "../host/claims.ts";
+import { retireAndReleaseName } from "../host/claims.ts";
 import { refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
@@ -127,7 +127,7 @@ async function forceDespawn(
     ended,
   };
   await assertMayChange(context, caller, info);
-  await abandonName(context, row);
+  await retireAndReleaseName(context, row);
   context.log.warn("An agent was despawned without its manager", { agent: name, owner, manager, by: ended.by });
   return info;
 }

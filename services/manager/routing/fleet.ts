@@ -5,7 +5,7 @@
  */
 import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
 import { resultOf } from "../../../shared/client/rpc/caller.ts";
-import type { Rail } from "../../../shared/client/rpc/rail.ts";
+import type { RequestTransport } from "../../../shared/client/rpc/transport.ts";
 import { PeerAnswer } from "../../../shared/protocol/api/manager-shapes.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName, Route } from "../../../shared/protocol/endpoint/grammar.ts";
@@ -41,7 +41,7 @@ const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membersh
 export function createFleet(
   { executor, state, closing }: Pick<HostContext, "executor" | "closing"> & { readonly state: SharedState },
   local: () => HostApi,
-  rail: Rail,
+  transport: RequestTransport,
 ): Fleet {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
   const self = executor.instanceId;
@@ -56,7 +56,7 @@ export function createFleet(
     } as const;
     const digests = builtinDigests(address.endpoint, address.command);
     const deadlineMs = REPLY_MS + (WAITING_OPERATIONS.includes(operation) ? WAIT_MS : 0);
-    const response = await rail
+    const response = await transport
       .ask({ address, args: { operation, args }, ...(digests && { digests }) }, deadlineMs)
       .catch((thrown: unknown) => {
         throw noAnswerError(manager, toCotalError(thrown));

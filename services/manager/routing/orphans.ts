@@ -7,7 +7,7 @@
 import { pollInterval } from "../../../shared/async/timings.ts";
 import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
 import type { HostedAgents } from "../host/agents.ts";
-import { abandonName } from "../host/claims.ts";
+import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
 import type { RoutingContext } from "./access.ts";
@@ -41,7 +41,7 @@ export function orphanRepair(
   const repairOwn = async ({ owner, name }: NameRow): Promise<void> => {
     const row = await state.name(owner, name).read();
     if (row?.manager !== executor.instanceId || files.has(row.agentId)) return;
-    await (isRunning(row) && (await isRestored(row)) ? recreate(row) : abandonName(context, row));
+    await (isRunning(row) && (await isRestored(row)) ? recreate(row) : retireAndReleaseName(context, row));
   };
 
   const repairOther = async (row: NameRow): Promise<void> => {

@@ -5,7 +5,7 @@ import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
 import type { RemoteManager, RemoveAnswer } from "../../../shared/protocol/remote/remote-contract.ts";
-import { abandonName } from "../host/claims.ts";
+import { retireAndReleaseName } from "../host/claims.ts";
 import { type RoutingContext, actsForAgent } from "./access.ts";
 
 export const noManagerError = (name: string): CotalError =>
@@ -50,9 +50,9 @@ export async function removeRemote(context: RoutingContext, caller: Caller, want
   const instanceId = (await findRemote(context, caller.principal.owner, wanted))?.instanceId;
   if (instanceId === undefined) throw noManagerError(wanted);
   const names = (await context.state.heldNames()).filter(({ manager }) => manager === instanceId);
-  // Revoke the manager's authority, then retire its agents: `abandonName` retires one and frees its name.
+  // Revoke the manager's authority, then retire its agents.
   await context.authorities.revoke(instanceId);
-  await Promise.all(names.map((row) => abandonName(context, row)));
+  await Promise.all(names.map((row) => retireAndReleaseName(context, row)));
   context.log.info("Removed a remote manager", { instanceId, by: dotForm(caller.principal) });
   return { instanceId, agents: names.map(({ name }) => name) };
 }
@@ -63,5 +63,5 @@ export async function retireStrandedAgents(context: RoutingContext): Promise<voi
   if (ended.length === 0) return;
   const ids = new Set(ended.map(({ instanceId }) => instanceId));
   const names = (await context.state.heldNames()).filter(({ manager }) => ids.has(manager));
-  await Promise.all(names.map((row) => abandonName(context, row)));
+  await Promise.all(names.map((row) => retireAndReleaseName(context, row)));
 }

@@ -18,7 +18,7 @@ import { admit, readInbox } from "./turns/intake.ts";
 import { createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
-import { refuseUnread } from "./turns/retire.ts";
+import { declineUnreadMessages } from "./turns/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { openStore } from "./turns/store.ts";
 import type { TurnContext } from "./turns/turn.ts";
@@ -90,7 +90,7 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
     store.save();
     void session.pauseRole();
     queue.release(queue.all());
-    if (how === "retire") await refuseUnread(session, store);
+    if (how === "retire") await declineUnreadMessages(session, store);
     await session.drain();
   });
 }

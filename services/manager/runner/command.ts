@@ -8,7 +8,7 @@ import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
 import { type Environment, PRESETS } from "./presets.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
-import { standingInstructions } from "./turns/prompts.ts";
+import { baseInstructions } from "./turns/prompts.ts";
 
 /** What any program needs to find its files, format text and reach the network. */
 const BASIC_VARIABLES = [
@@ -88,7 +88,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const { driver, variables, configure } = PRESETS[found.preset];
   const env = basicEnvironment(managerEnv, (name) => persona.env?.includes(name) || variables?.test(name) === true);
   const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
-  const configured = configure?.({ persona, env, write, instructions: standingInstructions(launch) });
+  const configured = configure?.({ persona, env, write, instructions: baseInstructions(launch) });
   const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), socketPath(dir, "mcp")] };
   const options = Object.entries(persona.launchOptions ?? {}).map(
     ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),

@@ -1,4 +1,7 @@
-/** The handler of `transcript-receive`, and the removal of abandoned uploads. Each bucket gets its own connection. */
+/**
+ * Handles `transcript-receive`, which moves an uploaded transcript from a manager's upload bucket to that manager's
+ * disk. Also removes abandoned uploads. A credential can read only one bucket, so each gets its own connection.
+ */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
@@ -13,7 +16,7 @@ import type { JoinedSpace } from "../join-space.ts";
 import { resolveManager } from "../routing/remotes.ts";
 import { type RoutingContext, assertAdmin } from "../routing/access.ts";
 import { type Bucket, managersWithUploads, openBucket } from "./bucket.ts";
-import { type Stage, receiveTranscript } from "./receive.ts";
+import { type SendPiece, receiveTranscript } from "./receive.ts";
 import { TRANSFER_IDLE_MS } from "./staging.ts";
 
 export type BucketAccess = {
@@ -51,17 +54,17 @@ async function withBucket<T>(
 export function transferHandlers(context: RoutingContext, access: BucketAccess, call: Call): HandlerTable {
   addBuiltinEndpoint(EndpointName.Provisioner, TRANSFER_BUCKET_CLUSTER);
   return handlersOf(TRANSFER_CLUSTER, {
-    "transcript-receive": async ({ instanceId, hex }, { caller }) => {
+    "transcript-receive": async ({ instanceId, hex: digestHex }, { caller }) => {
       await assertAdmin(context, caller);
       const { owner } = caller.principal;
       // Refuses another owner's remote manager.
       await resolveManager(context, owner, instanceId);
-      const stage: Stage = (piece) => context.fleet.call(instanceId, "stage", { owner, hex, piece });
+      const sendPiece: SendPiece = (piece) => context.fleet.call(instanceId, "stage", { owner, hex: digestHex, piece });
       return withBucket(access, instanceId, (bucket) =>
-        receiveTranscript(bucket, hex, stage).catch(async (thrown: unknown) => {
+        receiveTranscript(bucket, digestHex, sendPiece).catch(async (thrown: unknown) => {
           if (apiNumber(thrown) !== ApiCode.StreamNotFound) throw thrown;
           await call(EndpointName.Provisioner, TransferCommand.Bucket, { instanceId });
-          return receiveTranscript(bucket, hex, stage);
+          return receiveTranscript(bucket, digestHex, sendPiece);
         }),
       );
     },

@@ -16,18 +16,18 @@ import type { HostArgs } from "../host-api.ts";
 import type { Bucket } from "./bucket.ts";
 
 /** Sends `piece`, if given, to the receiving manager. Returns whether that manager has the whole transcript. */
-export type Stage = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
+export type SendPiece = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
 
-export async function receiveTranscript(bucket: Bucket, hex: string, stage: Stage): Promise<ReceiveAnswer> {
-  if (!(await stage())) {
+export async function receiveTranscript(bucket: Bucket, hex: string, sendPiece: SendPiece): Promise<ReceiveAnswer> {
+  if (!(await sendPiece())) {
     const position = (await bucket.isCommitted(hex)) ? undefined : await bucket.position(hex);
     if (position !== undefined) return { state: "uploading", ...position };
     const bytes = await bucket.read(hex);
-    if (bytes !== undefined && digestHex(digestOf(bytes)) === hex) await sendPieces(bytes, stage);
+    if (bytes !== undefined && digestHex(digestOf(bytes)) === hex) await sendTranscript(bytes, sendPiece);
   }
   await bucket.remove(hex);
   // Chunks may have been missing only because a concurrent request has staged and removed them.
-  if (await stage()) return { state: "staged" };
+  if (await sendPiece()) return { state: "staged" };
   throw notExecuted(
     ErrorCode.Conflict,
     `the uploaded transcript was discarded: it does not match its digest, or exceeds ${MAX_TRANSCRIPT_BYTES} bytes`,
@@ -35,9 +35,9 @@ export async function receiveTranscript(bucket: Bucket, hex: string, stage: Stag
   );
 }
 
-async function sendPieces(bytes: Buffer, stage: Stage): Promise<void> {
+async function sendTranscript(bytes: Buffer, sendPiece: SendPiece): Promise<void> {
   for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES) {
     const end = offset + CHUNK_BYTES;
-    await stage({ offset, base64: bytes.toString("base64", offset, end), isLast: end >= bytes.length });
+    await sendPiece({ offset, base64: bytes.toString("base64", offset, end), isLast: end >= bytes.length });
   }
 }

@@ -18,7 +18,7 @@ export async function goals({ store, names }: SpaceContext): Promise<Finding[]> 
     const message = `decisions in ${names.epf} expire too early, so a stored submission could run again`;
     findings.push(error("goals", message, `remove its max_age, or set it at least a day above that of ${names.epj}`));
   }
-  for await (const { name, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.epf)) {
+  for await (const { name, pending, openPulls, unacked } of consumersOf(store, names.epf)) {
     const endpoint = endpointOfDurable(name);
     if (endpoint === undefined || pending === 0 || openPulls > 0 || unacked > 0) continue;
     const message = `${pending} submissions are waiting for ${endpoint}, and no instance is taking them`;

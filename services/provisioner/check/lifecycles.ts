@@ -82,7 +82,7 @@ function checkDurables(
 function checkStuck(
   who: string,
   { stream, name, config }: ConsumerSpec,
-  { out: unacked, pending }: ConsumerState,
+  { unacked, pending }: ConsumerState,
 ): Finding[] {
   if (unacked < config.max_ack_pending || pending === 0) return [];
   return [

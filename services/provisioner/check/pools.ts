@@ -13,7 +13,7 @@ import { differs, error, warning } from "./finding.ts";
 export async function pools({ store, names, space }: SpaceContext): Promise<Finding[]> {
   const findings: Finding[] = [];
   let hasPools = false;
-  for await (const { name, config, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.epw)) {
+  for await (const { name, config, pending, openPulls, unacked } of consumersOf(store, names.epw)) {
     const ref = poolOfDurable(name);
     if (ref === undefined) {
       findings.push(error("goals", `the unknown consumer ${name} can take items from ${names.epw}`, "delete it"));

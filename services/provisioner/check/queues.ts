@@ -15,7 +15,7 @@ export async function queues({ store, names }: SpaceContext, brokerNow: number):
   // The broker reports year 1 for an empty stream.
   if (!(oldest > 0) || brokerNow - oldest < MAX_WAIT_MS) return [];
   const findings: Finding[] = [];
-  for await (const { name, pending, waiting: openPulls, out: unacked } of consumersOf(store, names.task)) {
+  for await (const { name, pending, openPulls, unacked } of consumersOf(store, names.task)) {
     // An open pull or an unacknowledged delivery shows that there is a reader.
     if (pending === 0 || openPulls > 0 || unacked > 0) continue;
     findings.push(

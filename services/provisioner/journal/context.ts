@@ -23,7 +23,7 @@ import { AclRow, HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows
 import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
-import { hasBorrowed } from "../../../shared/ledger/handles/access.ts";
+import { hasRedeemedHandle } from "../../../shared/ledger/handles/access.ts";
 
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
@@ -82,7 +82,7 @@ export async function authorize(
   // A handle may lend the capability. The broker already limits its holder to the lent commands, so any match will do.
   const isLent =
     ledger &&
-    (await hasBorrowed({ space, ledger, now: Date.now }, { principal: ref, uid: ref.uid }, ({ commands }) =>
+    (await hasRedeemedHandle({ space, ledger, now: Date.now }, { principal: ref, uid: ref.uid }, ({ commands }) =>
       commands.some((lent) => lent.journal && lent.capability === capability),
     ));
   return isLent ? grant.revision : undefined;

@@ -26,7 +26,7 @@ async function* poolsOf(journal: Journal): AsyncGenerator<[Pool, ConsumerState]>
 
 export async function sweepPools(journal: Journal): Promise<void> {
   let [depth, oldestMs] = [0, 0];
-  for await (const [pool, { pending, out: unacked }] of poolsOf(journal)) {
+  for await (const [pool, { pending, unacked }] of poolsOf(journal)) {
     const oldestAt = pending + unacked === 0 ? undefined : await expireOldest(pool).catch(journal.hooks.onFault);
     depth += pending + unacked;
     if (oldestAt !== undefined) oldestMs = Math.max(oldestMs, Date.now() - oldestAt);
@@ -53,7 +53,7 @@ export const poolHandlers = (journal: Journal): HandlerTable =>
 async function listPools(journal: Journal, args: PoolsArgs): Promise<PoolInfo[]> {
   const pools: PoolInfo[] = [];
   let itemsLeft = args.items ?? 0;
-  for await (const [pool, { pending, out: unacked, deliveries }] of poolsOf(journal)) {
+  for await (const [pool, { pending, unacked, deliveries }] of poolsOf(journal)) {
     const { ref } = pool;
     if (ref.endpoint !== (args.endpoint ?? ref.endpoint) || ref.pool !== (args.pool ?? ref.pool)) continue;
     const capacity = (await pool.settings())?.capacity;

@@ -66,7 +66,7 @@ export async function planRewinds(context: SpaceStore, stream: string, validAtMs
   const rewinds: Rewind[] = [];
   let validSeq: number | undefined;
   for (const consumer of await staleConsumers(context, stream)) {
-    const { name, delivered, ackFloor, out: unacked, createdAt } = consumer;
+    const { name, delivered, ackFloor, unacked, createdAt } = consumer;
     let to = 0;
     // Inboxes resume at the last safe sequence. Other consumers restart from 0, which is harmless: the role queue holds
     // only unfinished requests, and repeated status reports, submissions and decisions are ignored.

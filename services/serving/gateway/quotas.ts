@@ -1,7 +1,6 @@
 /**
- * Limits how many inputs (commands, replies and timeouts) a service stores, and how many can wait for its owner, the
- * loop that processes them. Inputs are never deleted, so the last part of the storage is reserved for callers that have
- * used little of it.
+ * Limits how many inputs (commands, replies and timeouts) a service stores, and how many can wait for its processor.
+ * Inputs are never deleted, so the last part of the storage is reserved for callers that have used little of it.
  *
  * Counting needs two reads, so it is skipped while the stream has grown too little to reach a limit. Requests that are
  * in progress together can exceed a limit by their number.
@@ -20,7 +19,7 @@ type Usage = Exhausted | "only_reserve_left";
 const RESERVE = 0.05;
 const CALLER_SHARE = 0.01;
 const MAX_REQUESTS_PER_COUNT = 100;
-/** Per operation. While the service's owner is down, an operation stays pending and cancellations could pile up. */
+/** Per operation. While the service's processor is down, an operation stays pending and cancellations could pile up. */
 const MAX_CANCELS_OVER_BACKLOG = 4;
 const MAX_TRACKED_OPERATIONS = 4096;
 

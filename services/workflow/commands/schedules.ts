@@ -38,6 +38,7 @@ export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">
   }
 }
 
+/** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetArgs): Promise<Schedule> {
   const { schedule, source, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
   host.compile(source, name);
@@ -67,13 +68,13 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
 
 /** Throws `not-found` also for a schedule that the caller may not see. */
 export async function deleteSchedule(host: HostContext, caller: Caller, args: ScheduleDeleteArgs): Promise<Schedule> {
-  const { schedule: name, owner = caller.principal.owner } = args;
+  const { schedule, owner = caller.principal.owner } = args;
   const mayDelete = await accessOf(host, caller);
-  const deleted = await updateSchedule(host, workflowKey.schedule(owner, name), (current) => {
+  const deleted = await updateSchedule(host, workflowKey.schedule(owner, schedule), (current) => {
     if (current !== undefined && mayDelete(current.createdBy, current.starterUid)) return DELETED;
     throw notExecuted(
       ErrorCode.NotFound,
-      `you have no schedule ${name}`,
+      `you have no schedule ${schedule}`,
       "list them with cotal run schedule list; for another owner's, pass --owner",
     );
   });
@@ -92,11 +93,15 @@ export async function listSchedules(host: HostContext, caller: Caller): Promise<
 
 type Change = (current: ScheduleRow | undefined) => object | undefined;
 
-async function replaceSchedule(host: HostContext, caller: Caller, name: string, change: Change) {
+async function replaceSchedule(host: HostContext, caller: Caller, schedule: string, change: Change) {
   const mayChange = await accessOf(host, caller);
-  return updateSchedule(host, workflowKey.schedule(caller.principal.owner, name), (current) => {
+  return updateSchedule(host, workflowKey.schedule(caller.principal.owner, schedule), (current) => {
     if (current === undefined || mayChange(current.createdBy, current.starterUid)) return change(current);
-    throw notExecuted(ErrorCode.PermissionDenied, `the schedule ${name} belongs to another actor`, "use another name");
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      `the schedule ${schedule} belongs to another actor`,
+      "use another name",
+    );
   });
 }
 
@@ -134,8 +139,8 @@ async function fire(host: HostContext, key: string): Promise<void> {
   await updateSchedule(host, key, (current) => {
     if (current === undefined) return undefined;
     if (current.nextAt === row.nextAt) return { ...current, ...outcome, nextAt: nextTick(current, host.now()) };
-    // Another host has advanced the schedule. It may have skipped this tick just before the previous run ended, so
-    // record the run that this host started.
+    // Another host handled this tick first. If it saw the previous run still going, it skipped the tick and recorded no
+    // run. This host may have looked a moment later and started one, so record that run.
     return outcome.skipped === undefined && current.lastRunId === row.lastRunId
       ? { ...current, ...outcome }
       : undefined;

@@ -9,7 +9,7 @@ import { pooledRandom } from "../../../shared/client/random.ts";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
 import { type Call, callOn } from "../../../shared/client/rpc/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/client/rpc/endpoint-client.ts";
-import { createRail } from "../../../shared/client/rpc/rail.ts";
+import { createTransport } from "../../../shared/client/rpc/transport.ts";
 import { watchDenials } from "../../../shared/client/session/denials.ts";
 import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
@@ -134,11 +134,14 @@ function runConnections(host: HostContext, runId: string) {
 function createClient(connection: Connection, { space, identity: { owner, actor, uid } }: Admission): RunClient {
   const { nc, inboxPrefix } = connection;
   const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
-  const rail = createRail({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
-  const endpoints = createEndpointClient({ rail, validators });
-  const call = callOn(rail);
+  const transport = createTransport({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
+  const endpoints = createEndpointClient({ transport, validators });
+  const call = callOn(transport);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
-  const [builtIn, published] = [createGoals({ ...sender, rail }), createSessionGoals({ ...sender, rail }, call)];
+  const [builtIn, published] = [
+    createGoals({ ...sender, transport }),
+    createSessionGoals({ ...sender, transport }, call),
+  ];
   return {
     connection,
     call,

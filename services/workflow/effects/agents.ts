@@ -23,7 +23,7 @@ import { checkAdmission } from "../driver/admission.ts";
 import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
-import { Carried, markConsumed, noticesFor } from "./notices.ts";
+import { RecordedNotices, markConsumed, noticesFor } from "./notices.ts";
 import { channelDenied } from "./post.ts";
 import { chatPosition } from "./waits.ts";
 
@@ -46,8 +46,8 @@ const shortId = (requestId: string): string => digestHex(digestOf(requestId)).sl
 const conclaveChannel = (runId: string, name: string): string => `conclave.${runId}.${name}`;
 
 /**
- * Lists the run's spawns. A fork copies the spawns that it will repeat with the status `refused`. Those entries name
- * the original run's agents, so they are skipped.
+ * Lists the run's spawns, except those with the status `refused`. A fork gives that status to each copied spawn that
+ * it must perform again, and until then the entry does not name an agent of this run.
  */
 const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
   entries.flatMap(({ kind, status, external }) =>
@@ -111,7 +111,7 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
   };
 }
 
-/** Converts the form that persona files use. */
+/** Converts a step's `supervise` option, written as in a persona file, to the manager's `spawn` argument. */
 function supervisionOf(value: unknown): SpawnArgs["supervise"] {
   const { success, data } = PersonaFields.shape.supervise.safeParse(value);
   if (!success) throw badRequest("supervise is invalid", 'use true, false or { maxRestarts: 3, restartWindow: "60s" }');
@@ -145,7 +145,7 @@ const prompting: Effect<"turn" | "ask"> = {
   },
   advance: async (run, request) => {
     const { agent, deadline, prompt = `Do your part of the workflow step "${request.name}".` } = request.input;
-    const { notices } = Carried.parse(request.external);
+    const { notices } = RecordedNotices.parse(request.external);
     const goal = await advanceGoal(run, { ...request, endpoint }, request.kind, {
       agent: { name: agent },
       prompt: [...notices.map(({ text }) => `Notice from the workflow: ${text}`), prompt].join("\n\n"),

@@ -20,7 +20,7 @@ const RecordedNotify = z.object({ requestId: z.string(), agents: z.array(z.strin
 const Notice = z.object({ id: z.string(), text: z.string() });
 type Notice = z.infer<typeof Notice>;
 /** Recorded with a `turn` or `ask` step. */
-export const Carried = z.object({ notices: z.array(Notice) });
+export const RecordedNotices = z.object({ notices: z.array(Notice) });
 
 const noticeKey = (runId: string, agent: string, id: string, half: "spec" | "status"): string =>
   runRecordKey("notice", runId, derivedId({ agent }), id, half);
@@ -44,7 +44,7 @@ export function undeliveredNotices(entries: readonly JournalEntry[]): (Notice & 
   for (const entry of entries) {
     const { kind, status, external, inherited, result } = entry;
     if (kind === "turn" || kind === "ask") {
-      for (const { id } of Carried.safeParse(external).data?.notices ?? []) notices.delete(id);
+      for (const { id } of RecordedNotices.safeParse(external).data?.notices ?? []) notices.delete(id);
     } else if (kind === "notify" && status === "ok") {
       const { requestId, agents, text } = RecordedNotify.parse(external);
       for (const agent of agents) {

@@ -11,9 +11,8 @@ import { ApiCode, apiNumber } from "../errors.ts";
 
 export type DurableState = {
   /** Not yet delivered. */
-  readonly waiting: number;
-  /** Delivered and unacknowledged. */
-  readonly out: number;
+  readonly pending: number;
+  readonly unacked: number;
   /** Unacknowledged and delivered more than once. */
   readonly redelivered: number;
   /** The configured start sequence. */
@@ -48,8 +47,8 @@ export async function durableState(
   const start = objectIn(info, "config")["opt_start_seq"];
   const unacknowledged = numberIn(info, "num_ack_pending");
   return {
-    waiting: numberIn(info, "num_pending"),
-    out: unacknowledged,
+    pending: numberIn(info, "num_pending"),
+    unacked: unacknowledged,
     redelivered: numberIn(info, "num_redelivered"),
     startSeq: typeof start === "number" ? start : 1,
     createdAt: Date.parse(String(info["created"])),

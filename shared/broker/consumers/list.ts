@@ -30,11 +30,9 @@ export type ConsumerState = {
   readonly delivered: number;
   /** Epoch milliseconds of the last delivery; `undefined` before the first. */
   readonly lastActive: number | undefined;
-  /** Delivered and unacknowledged. */
-  readonly out: number;
+  readonly unacked: number;
   readonly redelivered: number;
-  /** Outstanding pulls. */
-  readonly waiting: number;
+  readonly openPulls: number;
   /** Not yet delivered. */
   readonly pending: number;
 };
@@ -81,9 +79,9 @@ function stateOf(info: z.infer<typeof Info>): ConsumerState {
     ackFloor: info.ack_floor.stream_seq,
     delivered: info.delivered.stream_seq,
     lastActive: active === undefined ? undefined : Date.parse(active),
-    out: info.num_ack_pending,
+    unacked: info.num_ack_pending,
     redelivered: info.num_redelivered,
-    waiting: info.num_waiting,
+    openPulls: info.num_waiting,
     pending: info.num_pending,
   };
 }

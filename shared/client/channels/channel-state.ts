@@ -82,7 +82,7 @@ export const RETRY_BACKOFF = { baseMs: 1000, capMs: 30_000 };
 const OPEN_SPACE =
   "durable backstop unavailable: an open space stores no copies for offline members; read history for missed messages";
 
-export const GAP = "messages posted while the connection was down are not shown";
+export const MISSED_POSTS_MESSAGE = "messages posted while the connection was down are not shown";
 
 export const NO_REPLAY = "a pattern has no replay, because history is read one channel at a time";
 

@@ -32,7 +32,7 @@ import type { Mode } from "../auth/identity.ts";
 import {
   type JoinOptions,
   type Joined,
-  GAP,
+  MISSED_POSTS_MESSAGE,
   NO_REPLAY,
   RETRY_BACKOFF,
   type Replayed,
@@ -332,7 +332,8 @@ export function createChannels(options: ChannelsOptions): Channels {
     up: () => {
       for (const state of states.values()) {
         if (needsReplay(state)) void catchUp(state, () => missedRange(state, disconnectedAt));
-        else if (!state.isMember) events.emit({ type: "shortfall", subject: state.channel, message: GAP });
+        else if (!state.isMember)
+          events.emit({ type: "shortfall", subject: state.channel, message: MISSED_POSTS_MESSAGE });
       }
     },
     leave: async (input) => {

@@ -8,8 +8,8 @@ import { type Caller, EndpointName } from "../../protocol/endpoint/grammar.ts";
 import { submitterOf } from "../../protocol/journal/subjects.ts";
 import { builtinDigests } from "../rpc/builtin-digests.ts";
 import { callOn } from "../rpc/caller.ts";
-import { closedBeforeSend } from "../rpc/rail-errors.ts";
-import type { Rail } from "../rpc/rail.ts";
+import { closedBeforeSend } from "../rpc/call-errors.ts";
+import type { RequestTransport } from "../rpc/transport.ts";
 import { checkDeadline } from "../rpc/request.ts";
 import { type GoalDeps, openGoal } from "./handle.ts";
 import { type Notices, subscribeToNotices } from "./notices.ts";
@@ -18,7 +18,7 @@ import type { Goals } from "./types.ts";
 
 export type GoalsOptions = {
   readonly nc: NatsConnection;
-  readonly rail: Rail;
+  readonly transport: RequestTransport;
   readonly caller: Caller;
   /** Display name in `from`. */
   readonly name: string;
@@ -33,18 +33,18 @@ export type GoalsOptions = {
 
 const READ_TIMEOUT_MS = 5000;
 
-export function createGoals({ nc, rail, caller, name, resolve = builtinAction }: GoalsOptions): Goals {
-  const call = callOn(rail);
+export function createGoals({ nc, transport, caller, name, resolve = builtinAction }: GoalsOptions): Goals {
+  const call = callOn(transport);
   const submitter = submitterOf(caller);
   let notices: Notices | undefined;
   const deps: GoalDeps & { readonly name: string } = {
     nc,
-    rail,
+    transport,
     name,
     submitter,
     watch: (endpoint, id) => {
       if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(`the goal ${id}`);
-      return (notices ??= subscribeToNotices(nc, rail.space, submitter))(endpoint, id);
+      return (notices ??= subscribeToNotices(nc, transport.space, submitter))(endpoint, id);
     },
     read: async (args, deadlineMs = READ_TIMEOUT_MS) =>
       GoalAnswer.parse((await call(EndpointName.Delivery, ReadCommand.Goal, args, { deadlineMs })).data),

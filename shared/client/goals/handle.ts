@@ -11,13 +11,13 @@ import { DEFAULT_DEADLINE_MS, ENVELOPE_VERSION, replyError } from "../../protoco
 import { Route } from "../../protocol/endpoint/request-subject.ts";
 import { GoalCommand, type Submitter, progressFilter } from "../../protocol/journal/subjects.ts";
 import { resultOf } from "../rpc/caller.ts";
-import type { Rail } from "../rpc/rail.ts";
+import type { RequestTransport } from "../rpc/transport.ts";
 import { type Notices, isFinal } from "./notices.ts";
 import type { Goal, WaitOptions } from "./types.ts";
 
 export type GoalDeps = {
   readonly nc: NatsConnection;
-  readonly rail: Rail;
+  readonly transport: RequestTransport;
   readonly submitter: Submitter;
   readonly watch: Notices;
   readonly read: (args: GoalArgs, deadlineMs?: number) => Promise<GoalAnswer>;
@@ -56,7 +56,7 @@ export function goalFailure({
 
 /** `isNew` means that the goal was just created, so its result will probably arrive as a notice. */
 export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = false): Goal {
-  const { nc, rail } = deps;
+  const { nc, transport } = deps;
   const read = async (eventsAfter?: number): Promise<GoalAnswer & { status: GoalStatus }> => {
     const { status, ...page } = await deps.read({ endpoint, id, eventsAfter });
     if (status !== undefined) return { status, ...page };
@@ -64,7 +64,7 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
     throw notExecuted(ErrorCode.NotFound, `you have no goal ${id} at ${endpoint}`, next);
   };
   const send = async (command: string, args: object): Promise<unknown> =>
-    resultOf(await rail.ask({ address: { route: Route.One, endpoint, command }, args }, DEFAULT_DEADLINE_MS)).data;
+    resultOf(await transport.ask({ address: { route: Route.One, endpoint, command }, args }, DEFAULT_DEADLINE_MS)).data;
 
   const outcome = async ({ signal }: WaitOptions = {}): Promise<GoalStatus> => {
     const watch = deps.watch(endpoint, id);
@@ -83,7 +83,7 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
   const events: Goal["events"] = async function* ({ signal, after = 0, onStatus } = {}) {
     const watch = deps.watch(endpoint, id);
     // A live event only triggers a read. Reading from the stream gives every event once and in order.
-    const filter = progressFilter(rail.space, { ...deps.submitter, endpoint, goalId: id });
+    const filter = progressFilter(transport.space, { ...deps.submitter, endpoint, goalId: id });
     const live = nc.subscribe(filter, { callback: watch.wake });
     try {
       for (let cursor = after, polls = 0; ; polls += 1) {

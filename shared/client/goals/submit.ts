@@ -21,7 +21,7 @@ import { MAX_GOAL_BYTES } from "../../protocol/journal/goal.ts";
 import { DEFAULT_CEILING } from "../../protocol/contract/declare.ts";
 import { assertWithin, parseStrictJson } from "../../protocol/journal/strict-json.ts";
 import { encodeTarget } from "../rpc/call-target.ts";
-import { notSerialisableError } from "../rpc/rail-errors.ts";
+import { notSerialisableError } from "../rpc/call-errors.ts";
 import { type GoalDeps, POLL, goalFailure, unlessTransient } from "./handle.ts";
 import type { SubmitOptions } from "./types.ts";
 
@@ -42,7 +42,7 @@ export type Submission = {
 const ATTEMPT_MS = 2500;
 
 export function encodeSubmission(
-  { rail, submitter, name }: GoalDeps & { readonly name: string },
+  { transport, submitter, name }: GoalDeps & { readonly name: string },
   endpoint: string,
   command: SubmittedCommand,
   args: unknown,
@@ -86,7 +86,7 @@ export function encodeSubmission(
   assertWithin(bytes.length, Math.min(ceiling.maxBytes, MAX_GOAL_BYTES), "bytes");
   const sent = options.id === undefined ? undefined : (parseStrictJson(bytes, ceiling) as Record<string, unknown>);
   const fingerprint = sent && fingerprintOf(address, sent);
-  return { endpoint, id, subject: planeSubject(rail.space, address), bytes, fingerprint };
+  return { endpoint, id, subject: planeSubject(transport.space, address), bytes, fingerprint };
 }
 
 /** Resolves once the submission is accepted. `deadline` is a `performance.now()` time. */

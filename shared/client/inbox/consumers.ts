@@ -97,7 +97,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       seen: options.seen,
       isUp: options.isUp,
       stream: STREAM[rail](names),
-      replyLead: `${identity.inboxPrefix}.pull.${generateNonce(options.random)}.`,
+      replyPrefix: `${identity.inboxPrefix}.pull.${generateNonce(options.random)}.`,
       expected: target === undefined ? { space, kind } : { space, kind, target },
       capacity: isRoleQueue ? limits.roleHeld : limits.held,
       maxOutstanding: isRoleQueue ? limits.roleHeld : limits.pulls,

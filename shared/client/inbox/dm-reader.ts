@@ -124,7 +124,7 @@ function startReader(
     rail: "dm",
     stream: spaceNames(options.space).dm,
     durable,
-    replyLead: `${connection.inboxPrefix}.pull.${generateNonce(randomBytes)}.`,
+    replyPrefix: `${connection.inboxPrefix}.pull.${generateNonce(randomBytes)}.`,
     expected: { space: options.space, kind: DeliveryKind.Inst, target: id },
     capacity: limits.held,
     maxOutstanding: limits.pulls,

@@ -35,7 +35,7 @@ export type DurableOptions = {
   readonly stream: string;
   readonly durable: string;
   /** Prefix for the reply subjects of pulls, ending in a dot. */
-  readonly replyLead: string;
+  readonly replyPrefix: string;
   /** Deliveries that do not match are terminated. */
   readonly expected: { readonly space: string; readonly kind: DeliveryKind; readonly target?: string };
   readonly capacity: number;
@@ -170,7 +170,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
   const loop = createPullLoop({
     nc,
     pull,
-    replyPrefix: options.replyLead,
+    replyPrefix: options.replyPrefix,
     expiresMs: options.expiresMs,
     maxOutstanding: options.maxOutstanding,
     freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),

@@ -5,8 +5,8 @@
 import { ErrorCode, Outcome } from "../../protocol/base/errors.ts";
 import { DetailKind } from "../../protocol/endpoint/error-codes.ts";
 import { Route } from "../../protocol/endpoint/grammar.ts";
-import type { Rail, RailResponse } from "./rail.ts";
-import type { RailRequest } from "./request.ts";
+import type { RequestTransport, TransportResponse } from "./transport.ts";
+import type { TransportRequest } from "./request.ts";
 
 /**
  * The bound instance counts as gone once any one other instance has refused this often. If it were running, the chance
@@ -14,11 +14,15 @@ import type { RailRequest } from "./request.ts";
  */
 const MAX_REFUSALS = 24;
 
-export async function askBound(rail: Rail, request: RailRequest, deadlineMs: number): Promise<RailResponse> {
+export async function askBound(
+  transport: RequestTransport,
+  request: TransportRequest,
+  deadlineMs: number,
+): Promise<TransportResponse> {
   const deadline = performance.now() + deadlineMs;
   const refusals = new Map<string, number>();
   for (let leftMs = deadlineMs; ;) {
-    const response = await rail.ask(request, leftMs);
+    const response = await transport.ask(request, leftMs);
     if (request.address.route !== Route.One || !reachedOtherInstance(response)) return response;
     const count = (refusals.get(response.by.instanceId) ?? 0) + 1;
     refusals.set(response.by.instanceId, count);
@@ -27,7 +31,7 @@ export async function askBound(rail: Rail, request: RailRequest, deadlineMs: num
   }
 }
 
-function reachedOtherInstance({ reply }: RailResponse): boolean {
+function reachedOtherInstance({ reply }: TransportResponse): boolean {
   if (reply.ok) return false;
   const { code, outcome, details = [] } = reply.error;
   const isRefusal = outcome === Outcome.NotExecuted && details.some(({ kind }) => kind === DetailKind.BindRefused);

@@ -7,10 +7,10 @@
 import { DEFAULT_DEADLINE_MS, replyError } from "../../protocol/endpoint/envelope.ts";
 import { Route } from "../../protocol/endpoint/grammar.ts";
 import { builtinDigests } from "./builtin-digests.ts";
-import { type RailResponse, type Rail, type RailOptions, createRail } from "./rail.ts";
+import { type TransportResponse, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
 import type { Digests } from "./request.ts";
 
-export type CallerOptions = RailOptions & {
+export type CallerOptions = TransportOptions & {
   /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
   readonly digests?: (endpoint: string, command: string) => Digests | undefined;
 };
@@ -28,14 +28,14 @@ export type Call = (
 
 /** A caller bound to one connection and one identity. */
 export function createCaller(options: CallerOptions): Call {
-  return callOn(createRail(options), options.digests);
+  return callOn(createTransport(options), options.digests);
 }
 
 /** Like `createCaller`, but shares an existing request transport. */
-export function callOn(rail: Rail, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
+export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
   return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, traceparent } = {}) => {
     const digests = digestsOf(endpoint, command);
-    const response = await rail.ask(
+    const response = await transport.ask(
       {
         address: { route: Route.One, endpoint, command },
         args,
@@ -49,7 +49,7 @@ export function callOn(rail: Rail, digestsOf: CallerOptions["digests"] = builtin
 }
 
 /** Returns a reply's data or throws its error. */
-export function resultOf({ by, reply }: RailResponse): CallResult {
+export function resultOf({ by, reply }: TransportResponse): CallResult {
   if (!reply.ok) throw replyError(reply);
   return { data: reply.data, instanceId: by.instanceId, epoch: by.epoch };
 }

@@ -25,16 +25,16 @@ import { askBound } from "./bound-call.ts";
 import { type Call, type CallResult, callOn, resultOf } from "./caller.ts";
 import { type CallTarget, encodeTarget } from "./call-target.ts";
 import { checkArgs, replyViolation } from "./payloads.ts";
-import type { Rail } from "./rail.ts";
-import { type RailRequest, checkDeadline } from "./request.ts";
+import type { RequestTransport } from "./transport.ts";
+import { type TransportRequest, checkDeadline } from "./request.ts";
 import { readEndpoints, assertSameProtocol } from "./registry.ts";
 import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
 import { type RetryClock, mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
 
 export type EndpointClientOptions = {
-  readonly rail: Rail;
-  /** Used for registry and artifact reads. Defaults to a caller on `rail`. */
+  readonly transport: RequestTransport;
+  /** Used for registry and artifact reads. Defaults to a caller on `transport`. */
   readonly reads?: Call;
   /** Looks up a peer's presence record (§6). Returns `undefined` for an unknown peer. */
   readonly peer?: (target: Principal) => Promise<{ readonly protocolVersion?: string } | undefined>;
@@ -106,7 +106,7 @@ const GRACE_MS = 250;
 const READ_TIMEOUT_MS = 10_000;
 
 export function createEndpointClient(options: EndpointClientOptions): EndpointClient {
-  const { rail, reads = callOn(rail), validators = createValidators() } = options;
+  const { transport, reads = callOn(transport), validators = createValidators() } = options;
   const clock: RetryClock = {
     now: () => performance.now(),
     sleep: (ms) => sleep(ms),
@@ -117,7 +117,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     fetch: createArtifacts({ call: reads, deadlineMs: READ_TIMEOUT_MS }),
     describe: async (endpoint) => {
       const address = { route: Route.One, endpoint, command: DESCRIBE } as const;
-      const response = await rail.ask({ address, args: undefined }, DEFAULT_DEADLINE_MS);
+      const response = await transport.ask({ address, args: undefined }, DEFAULT_DEADLINE_MS);
       return { data: resultOf(response).data, by: response.by };
     },
     ...(options.describe && { describe: options.describe }),
@@ -133,7 +133,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     to: RouteTo,
     args: unknown,
     { target, traceparent, bind, requestId, auth }: CommandOptions,
-  ): Promise<RailRequest> => {
+  ): Promise<TransportRequest> => {
     const { command } = resolved;
     checkClass(endpoint, resolved);
     const addressed = encodeTarget(command, target);
@@ -173,7 +173,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         const left = Math.max(1, Math.floor(deadline - clock.now()));
         const hasAttemptTimeout = retry && attemptMs !== undefined && contract.command.effect === "read";
         const waitMs = hasAttemptTimeout ? Math.min(left, attemptMs) : left;
-        const response = await (request.bind ? askBound(rail, request, waitMs) : rail.ask(request, waitMs));
+        const response = await (request.bind ? askBound(transport, request, waitMs) : transport.ask(request, waitMs));
         const result = resultOf(response);
         const error = replyViolation(validators, contract, result.data, `${endpoint} ${command}`);
         if (error !== undefined) throw error;
@@ -203,7 +203,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       const deadline = clock.now() + deadlineMs;
       const resolved = await resolve(endpoint, command, deadlineMs);
       const request = await prepare(endpoint, resolved, routeTo(callOptions), args, callOptions);
-      await rail.cast(request, Math.max(1, Math.floor(deadline - clock.now())));
+      await transport.cast(request, Math.max(1, Math.floor(deadline - clock.now())));
     },
     scatter: async (endpoint, command, args, callOptions = {}) => {
       const { deadlineMs = DEFAULT_DEADLINE_MS, graceMs = GRACE_MS } = callOptions;
@@ -216,7 +216,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       const resolved = await resolve(endpoint, command, left());
       const request = await prepare(endpoint, resolved, { route: Route.All }, args, callOptions);
       return scatter({
-        rail,
+        transport,
         request,
         expected,
         deadlineMs: left(),
@@ -228,7 +228,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     liveness: async (endpoint, instance) => {
       let verdict: Liveness = "unproven";
       const address = { route: Route.Inst, endpoint, instanceId: instanceOf(instance), command: DESCRIBE } as const;
-      await rail.cast({ address, args: undefined }, READ_TIMEOUT_MS, () => {
+      await transport.cast({ address, args: undefined }, READ_TIMEOUT_MS, () => {
         verdict = "gone";
       });
       return verdict;

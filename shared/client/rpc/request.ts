@@ -10,11 +10,11 @@ import {
   MAX_DEADLINE_MS,
 } from "../../protocol/endpoint/envelope.ts";
 import type { CallAddress, Caller } from "../../protocol/endpoint/grammar.ts";
-import { notSerialisableError, tooLarge } from "./rail-errors.ts";
+import { notSerialisableError, tooLarge } from "./call-errors.ts";
 
 export type Digests = { readonly inputDigest: string; readonly outputDigest: string };
 
-export type RailRequest = {
+export type TransportRequest = {
   readonly address: CallAddress;
   readonly args: unknown;
   /** Required for every command except `describe`. */
@@ -41,7 +41,7 @@ type Head = { readonly id: string; readonly replyExpected: boolean; readonly dea
 /** Throws `bad-request` if the request cannot be serialised or exceeds the broker's `max_payload`. */
 export function encodeRequest(
   { nc, caller, name }: Sender,
-  request: RailRequest,
+  request: TransportRequest,
   head: Head,
   label: string,
 ): Uint8Array {

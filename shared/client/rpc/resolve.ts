@@ -17,7 +17,7 @@ import { type FetchArtifact, Manifest } from "../../protocol/contract/closure.ts
 import { type Descriptor, readDescriptor } from "../../protocol/contract/descriptor.ts";
 import { type ResolvedCommand, resolveCommand } from "../../protocol/contract/resolve.ts";
 import type { Incarnation } from "../../protocol/endpoint/grammar.ts";
-import { neverSent, callTimeoutError } from "./rail-errors.ts";
+import { neverSent, callTimeoutError } from "./call-errors.ts";
 
 const MAX_CACHED_ENDPOINTS = 64;
 

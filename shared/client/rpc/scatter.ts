@@ -14,8 +14,8 @@ import { type AwaitedCall, readAnswer } from "../../protocol/endpoint/answer.ts"
 import { replyError } from "../../protocol/endpoint/envelope.ts";
 import { type Incarnation, parseReplySubject } from "../../protocol/endpoint/grammar.ts";
 import type { ListedEndpoint } from "../../protocol/api/reads-shapes.ts";
-import type { Rail } from "./rail.ts";
-import type { RailRequest } from "./request.ts";
+import type { RequestTransport } from "./transport.ts";
+import type { TransportRequest } from "./request.ts";
 import { isLive } from "./registry.ts";
 
 /** An instance that was registered and live when the scatter started. */
@@ -72,8 +72,8 @@ export async function requireRegistry(endpoint: string, read: Promise<ListedEndp
 }
 
 export type ScatterRequest = {
-  readonly rail: Rail;
-  readonly request: RailRequest;
+  readonly transport: RequestTransport;
+  readonly request: TransportRequest;
   readonly expected: readonly Expected[];
   readonly deadlineMs: number;
   /** How long to collect late replies if some are outstanding. */
@@ -101,9 +101,9 @@ export async function scatter(options: ScatterRequest): Promise<Scattered> {
 }
 
 /** Publishes, and resolves when all have replied or at the deadline. Keeps collecting until `stop` is called. */
-function gather({ rail, request, check }: ScatterRequest, collector: Collector, deadlineMs: number) {
+function gather({ transport, request, check }: ScatterRequest, collector: Collector, deadlineMs: number) {
   return new Promise<{ readonly nobody: boolean; readonly stop: () => void }>((resolve, reject) => {
-    const gathered = rail.gather(request, deadlineMs, {
+    const gathered = transport.gather(request, deadlineMs, {
       onReply: (subject, bytes) => {
         const answer = read(gathered.awaited, subject, bytes, check);
         if (answer !== undefined) collector.take(answer);

@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { withTimeout } from "../../async/wait.ts";
-import { closedAfterSend, callTimeoutError } from "../rpc/rail-errors.ts";
+import { closedAfterSend, callTimeoutError } from "../rpc/call-errors.ts";
 
 /**
  * Waits until any permission error for earlier publishes has been handled. The broker sends such errors before its

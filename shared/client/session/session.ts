@@ -38,7 +38,7 @@ import { createPublisher } from "../publish/publisher.ts";
 import { pooledRandom } from "../random.ts";
 import { createEndpointClient } from "../rpc/endpoint-client.ts";
 import { createSessionGoals } from "../goals/session-goals.ts";
-import { createRail } from "../rpc/rail.ts";
+import { createTransport } from "../rpc/transport.ts";
 import { reachOf } from "../channels/reach.ts";
 import { createReads } from "../rpc/reads.ts";
 import { type OwnedWatch, readRoster, watchRoster } from "../presence/roster.ts";
@@ -125,7 +125,7 @@ function buildSession(deps: SessionDeps): {
     now: clock,
   });
   const caller = { principal, uid: identity.uid };
-  const rail = createRail({
+  const transport = createTransport({
     nc,
     space,
     caller,
@@ -134,9 +134,9 @@ function buildSession(deps: SessionDeps): {
     name: identity.name,
     inboxPrefix: identity.inboxPrefix,
   });
-  const call = callOn(rail);
+  const call = callOn(transport);
   const reads = createReads(call, limits.readTimeoutMs);
-  const goals = createSessionGoals({ nc, rail, caller, name: identity.name }, call);
+  const goals = createSessionGoals({ nc, transport, caller, name: identity.name }, call);
   const compose = createComposer(identity, random, Date.now);
   // `seen` drops duplicate messages. `handled` reports posts received live, so that their stored copies can be skipped.
   const seen = createSeen();
@@ -299,7 +299,7 @@ function buildSession(deps: SessionDeps): {
     liveness,
     call,
     endpoints: createEndpointClient({
-      rail,
+      transport,
       reads: call,
       peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
     }),

@@ -11,7 +11,7 @@ import { createSessionGoals, describeFromRegistry } from "../goals/session-goals
 import { createArtifacts } from "../rpc/artifacts.ts";
 import type { Call } from "../rpc/caller.ts";
 import { type CommandOptions, type EndpointClient, createEndpointClient } from "../rpc/endpoint-client.ts";
-import { createRail } from "../rpc/rail.ts";
+import { createTransport } from "../rpc/transport.ts";
 import { brokerOf, type delegatedLogin } from "../session/broker-address.ts";
 import { watchDenials } from "../session/denials.ts";
 import type { Session } from "../session/types.ts";
@@ -40,11 +40,19 @@ export async function connectWithHandle(
   const { nc, inboxPrefix, closed, close } = connection;
   closeWith(session, connection);
   const caller = { principal, uid };
-  const rail = createRail({ nc, space, caller, name, inboxPrefix, denials: watchDenials(nc), random: randomBytes });
+  const transport = createTransport({
+    nc,
+    space,
+    caller,
+    name,
+    inboxPrefix,
+    denials: watchDenials(nc),
+    random: randomBytes,
+  });
   const reads = describingFromRegistry(session.call);
   const describe = (endpoint: string) => reads(endpoint, DESCRIBE, undefined).then(({ data, ...by }) => ({ data, by }));
-  const endpoints = createEndpointClient({ rail, reads, describe });
-  const goals = createSessionGoals({ nc, rail, caller, name }, reads);
+  const endpoints = createEndpointClient({ transport, reads, describe });
+  const goals = createSessionGoals({ nc, transport, caller, name }, reads);
   const instanceOption = (endpoint: string, command: string): CommandOptions => {
     const instance = grants.find(
       (grant) => grant.endpoint === endpoint && grant.commands.some((each) => each.name === command),

@@ -4,7 +4,7 @@ import { getMember, setMember } from "../library/members.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
 import { type Value, copyFields, created, elementsOf, fault, isNullish, toNumber } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
-import { BINARY, NEEDS_RIGHT, operatorFrom } from "./operators.ts";
+import { BINARY, EVALUATES_RIGHT_OPERAND, operatorFrom } from "./operators.ts";
 import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, variable } from "./scope.ts";
 
 /** Evaluates a target, then `source`, and stores the value. */
@@ -110,7 +110,7 @@ export function compileAssignment(node: ast.AssignmentExpression, scope: Scope):
     return chain(right, (value, env) => after(store(value, env), () => value));
   }
   const operator = node.operator.slice(0, -1);
-  const needsRight = NEEDS_RIGHT[operator];
+  const needsRight = EVALUATES_RIGHT_OPERAND[operator];
   const combine = operator === "" || needsRight ? undefined : operatorFrom(BINARY, operator);
   return chain(compileReference(node.left, scope), ({ read, write }, env) => {
     const current = operator === "" ? undefined : read(env);

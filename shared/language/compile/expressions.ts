@@ -22,7 +22,7 @@ import {
 } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
 import { compileAssignment, compileKey, compileUpdate } from "./assignments.ts";
-import { BINARY, NEEDS_RIGHT, UNARY, operatorFrom } from "./operators.ts";
+import { BINARY, EVALUATES_RIGHT_OPERAND, UNARY, operatorFrom } from "./operators.ts";
 import { type Closure, type Scope, chain, chainBoth, variable } from "./scope.ts";
 
 /** Passed along the rest of an optional chain after `?.` has met null or undefined. */
@@ -86,7 +86,7 @@ function compileOperation(node: Node, scope: Scope): Closure {
       });
     }
     case "LogicalExpression": {
-      const needsRight = operatorFrom(NEEDS_RIGHT, node.operator);
+      const needsRight = operatorFrom(EVALUATES_RIGHT_OPERAND, node.operator);
       const right = compile(node.right);
       return chain(compile(node.left), (left, env) => (needsRight(left) ? right(env) : left));
     }

@@ -46,7 +46,7 @@ export const BINARY: Readonly<Record<string, Binary>> = {
 };
 
 /** Whether a logical operator evaluates its right operand, given the left one. */
-export const NEEDS_RIGHT: Readonly<Record<string, (left: Value) => boolean>> = {
+export const EVALUATES_RIGHT_OPERAND: Readonly<Record<string, (left: Value) => boolean>> = {
   "&&": Boolean,
   "||": (left) => !left,
   "??": isNullish,

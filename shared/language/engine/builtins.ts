@@ -13,7 +13,7 @@ import { type Arguments, parseArguments } from "./arguments.ts";
 import type { Branch } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
 import { runCheckpoint, runEffect, runSpawn } from "./effects.ts";
-import { draw } from "./journal.ts";
+import { seededRandom } from "./journal.ts";
 import { runFanOut, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
 
@@ -39,7 +39,7 @@ const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
   }),
 );
 
-const random = (branch: Branch): number => draw(branch.walk.run.pins.seed, branch.path, branch.draws++);
+const random = (branch: Branch): number => seededRandom(branch.walk.run.pins.seed, branch.path, branch.draws++);
 
 function randomBelow(count: number, branch: Branch): number {
   if (count < 1) throw fault("L4016", "cannot choose from an empty range or array");

@@ -20,7 +20,7 @@ import {
   ServiceStatus,
   ServingStage,
   endpointKey,
-  servingPrincipal,
+  instancePrincipal,
 } from "../../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLogin } from "../../protocol/ledger/login-rows.ts";
 import { limitLifetime } from "../../trust/lifetimes.ts";
@@ -121,7 +121,7 @@ export async function renewInstance(deps: Deps, ref: AuthorityRef, request: Rene
     expires: lastExpiry = Infinity,
   } = (await requireAuthority(deps, ref)).value;
   const { profile, isHosted } = AUTHORITIES[family];
-  const host = isHosted ? request.host : { ...servingPrincipal(owner, instanceId), uid: instanceId };
+  const host = isHosted ? request.host : { ...instancePrincipal(owner, instanceId), uid: instanceId };
   if (host?.owner !== owner) throw notExecuted(ErrorCode.PermissionDenied, "only its owner may host this instance");
   const { userKey, epoch, inboxNonce, commands } = request;
   const expires = Math.min(
@@ -171,7 +171,7 @@ async function retireGate(deps: Deps, authority: AuthorityRow): Promise<void> {
   }
   await step({ to: "frozen", op });
   const revoked = await revokeAll(deps, authority, instanceId, gate);
-  await calloutOnly(deps).barrier(servingPrincipal(owner, instanceId), revoked);
+  await calloutOnly(deps).barrier(instancePrincipal(owner, instanceId), revoked);
   await step({ to: "retired", op });
 }
 
@@ -191,7 +191,7 @@ function createGate({ ledger }: Deps, authority: AuthorityRow, opId: string): Pr
     processEpoch: 1,
     registrationRevision: 0,
     nameAuthorityRevision: 0,
-    principal: dotForm(servingPrincipal(owner, instanceId)),
+    principal: dotForm(instancePrincipal(owner, instanceId)),
     authorityFamily: family,
     op: { opId, kind: "activation" },
   });

@@ -17,7 +17,7 @@ import {
   authorityKey,
   isInForce,
 } from "../../protocol/ledger/authority-rows.ts";
-import { type AuthorityFamily, servingPrincipal } from "../../protocol/ledger/endpoint-rows.ts";
+import { type AuthorityFamily, instancePrincipal } from "../../protocol/ledger/endpoint-rows.ts";
 import { loginKey } from "../../protocol/ledger/login-rows.ts";
 import { mapConcurrent } from "../../async/map-concurrent.ts";
 import { reserve } from "../lifecycle/reservation.ts";
@@ -79,7 +79,7 @@ async function reserveInstance({ ledger, now }: Deps, { owner, instanceId }: Aut
   const row = await reserve(ledger, {
     v: 1,
     lifecycleUid: instanceId,
-    ...servingPrincipal(owner, instanceId),
+    ...instancePrincipal(owner, instanceId),
     opId,
     at: now(),
   });

@@ -10,7 +10,7 @@ import { CredentialLifetime } from "../../grants/matrix.ts";
 import { badRequest } from "../../protocol/base/errors.ts";
 import type { DaemonEnterArgs } from "../../protocol/api/auth-shapes.ts";
 import { recordRootCredential } from "./record.ts";
-import { takeEpoch } from "../lifecycle/epoch.ts";
+import { beginNextEpoch } from "../lifecycle/epoch.ts";
 import { type Holder, activateSelf } from "../lifecycle/daemon-lifecycle.ts";
 import type { LedgerStore } from "../store.ts";
 
@@ -32,7 +32,7 @@ export async function recordDaemonRows(
   }
   await activateSelf(ledger, { principal, uid });
   // A daemon sets `begin` when it starts, to get a new epoch.
-  const epoch = begin ? await takeEpoch(ledger, principal, uid) : undefined;
+  const epoch = begin ? await beginNextEpoch(ledger, principal, uid) : undefined;
   for (const { credentialId, expires } of credentials) {
     await recordRootCredential(ledger, { principal, uid, credentialId, expires });
   }

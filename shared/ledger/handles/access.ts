@@ -17,7 +17,7 @@ export async function readChain(ledger: Verifier["ledger"], source: string): Pro
 }
 
 /** Whether the caller has redeemed a handle that is still valid and passes `allows`. */
-export async function hasBorrowed(
+export async function hasRedeemedHandle(
   verifier: Verifier,
   caller: Caller,
   allows: (rights: Rights) => boolean,

@@ -14,7 +14,7 @@ import { recordKey } from "../../protocol/ledger/record-kinds.ts";
 import { AclRow, ledgerKey } from "../../protocol/ledger/rows.ts";
 import { GovernRow } from "../../protocol/ledger/service-rows.ts";
 import { Revocation } from "../../protocol/signed/anchors.ts";
-import { type Rights, effectiveRights, widening } from "../../protocol/signed/handle-rights.ts";
+import { type Rights, effectiveRights, excessOverParent } from "../../protocol/signed/handle-rights.ts";
 import {
   type Chain,
   type Handle,
@@ -75,7 +75,7 @@ async function verifyLink(verifier: Verifier, handle: Handle, parent: Handle | u
   if (parent !== undefined) {
     if (!isHolder(parent.holder, issuer))
       throw artifactRefused("wrong-holder", `only ${parent.holder.id} may pass this handle on`);
-    const excess = widening(parent, handle);
+    const excess = excessOverParent(parent, handle);
     if (excess !== undefined) throw artifactRefused("widened", `the parent handle does not allow ${excess}`);
   }
   await assertCurrent(verifier, "holder", callerOf(handle.holder), handle.epoch);

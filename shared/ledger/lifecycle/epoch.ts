@@ -8,7 +8,7 @@ import { readReservation } from "./reservation.ts";
 import type { LedgerStore } from "../store.ts";
 
 /** Returns the new epoch. Throws `failed-precondition` if the lifecycle is not current. */
-export async function takeEpoch(store: LedgerStore, who: Principal, lifecycleUid: string): Promise<number> {
+export async function beginNextEpoch(store: LedgerStore, who: Principal, lifecycleUid: string): Promise<number> {
   await readReservation(store, lifecycleUid); // Only a check: throws if the UID is reserved for a service.
   const result = await moveHead(store, who, { kind: "begin", lifecycleUid });
   return requireHeadTransition(result, who).value.processEpoch;

@@ -8,7 +8,7 @@ import {
   EndpointCredentialRow,
   EndpointGateRow,
   endpointKey,
-  servingPrincipal,
+  instancePrincipal,
 } from "../../protocol/ledger/endpoint-rows.ts";
 import { startedCurrentEpoch, instanceReplacedError } from "./keys.ts";
 import type { ServeCredentialRequest, ServingLedgerDeps } from "./types.ts";
@@ -28,7 +28,7 @@ export async function recordServeCredential(
     readRow(ledger, "auth", gateKey, EndpointGateRow),
     readRow(ledger, "auth", rowKey, EndpointCredentialRow),
   ]);
-  const who = dotForm(servingPrincipal(owner, instanceId));
+  const who = dotForm(instancePrincipal(owner, instanceId));
   if (gate?.value.state !== "open" || gate.value.principal !== who || gate.value.processEpoch !== epoch) {
     const obsolete = wrote.row || (found?.value.processEpoch ?? 0) < (gate?.value.processEpoch ?? 0);
     // The gate is closed or has moved on. Revoke the row if this call created it or an earlier epoch left it behind.

@@ -18,7 +18,7 @@ import {
   ServiceNameRow,
   ServingStage,
   endpointKey,
-  servingPrincipal,
+  instancePrincipal,
 } from "../../protocol/ledger/endpoint-rows.ts";
 import { readReservation, reserve } from "../lifecycle/reservation.ts";
 import { instanceActivationId, startedCurrentEpoch, instanceReplacedError, instanceTakeoverId } from "./keys.ts";
@@ -68,7 +68,7 @@ async function createInstance(
   if (staged.value.endpoint !== endpoint || staged.value.owner !== owner) {
     throw notExecuted(ErrorCode.AlreadyExists, "this key was registered for another endpoint", "generate a new key");
   }
-  const who = servingPrincipal(owner, instanceId);
+  const who = instancePrincipal(owner, instanceId);
   const reserved = await reserve(ledger, { v: 1, lifecycleUid: instanceId, ...who, opId, at: now() });
   if (reserved.opId !== opId)
     throw notExecuted(ErrorCode.AlreadyExists, "the instance id is taken", "generate a new key");
@@ -105,7 +105,7 @@ export async function takeOver(
     EndpointCredentialRow,
   );
   const gate = await readRow(ledger, "auth", key, EndpointGateRow);
-  if (gate?.value.principal !== dotForm(servingPrincipal(owner, instanceId))) {
+  if (gate?.value.principal !== dotForm(instancePrincipal(owner, instanceId))) {
     throw notExecuted(
       ErrorCode.NotFound,
       `${endpoint} has no instance ${instanceId} that belongs to this owner`,
@@ -151,7 +151,7 @@ export async function takeOver(
   // Shut out the previous process. There is none if the caller is resuming its own first registration.
   if (!(isOwnOperation && kind === "activation")) {
     const revoked = await revokeAll(deps, request, instanceId, gate);
-    await deps.barrier(servingPrincipal(owner, instanceId), revoked, (await readLogin(ledger, instanceId))?.value);
+    await deps.barrier(instancePrincipal(owner, instanceId), revoked, (await readLogin(ledger, instanceId))?.value);
   }
   if (isOwnOperation) return pending;
   // Complete the other process's stalled operation, then start this one (invariant 1).

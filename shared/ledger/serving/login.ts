@@ -13,7 +13,7 @@ import {
   EndpointCredentialRow,
   EndpointGateRow,
   endpointKey,
-  servingPrincipal,
+  instancePrincipal,
 } from "../../protocol/ledger/endpoint-rows.ts";
 import { type InstanceLogin, InstanceLoginRow, loginKey } from "../../protocol/ledger/login-rows.ts";
 import { gateClosedError } from "../lifecycle/activation.ts";
@@ -70,7 +70,7 @@ async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: A
 }
 
 export function isOpenFor(gate: EndpointGateRow | undefined, login: InstanceLogin): gate is EndpointGateRow {
-  const holder = dotForm(servingPrincipal(login.host.owner, login.instanceId));
+  const holder = dotForm(instancePrincipal(login.host.owner, login.instanceId));
   return gate?.state === "open" && gate.processEpoch === login.epoch && gate.principal === holder;
 }
 

@@ -10,13 +10,13 @@ import {
   USER_NKEY,
 } from "../base/grammar.ts";
 import { isEndpointName } from "../endpoint/names.ts";
-import { ActorRow, actorLists } from "../ledger/actor-rows.ts";
+import { ActorRow, actorPermissionFields } from "../ledger/actor-rows.ts";
 import { OperationKind } from "../ledger/rows.ts";
 import { ChatSession } from "../ledger/chat-rows.ts";
 import { RequestedCapabilities } from "../endpoint/capabilities.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
-const { allowSubscribe, allowPublish, role } = actorLists;
+const { allowSubscribe, allowPublish, role } = actorPermissionFields;
 
 /** Creates an actor, or replaces the permissions of an active one. */
 export const ActorGrantArgs = z.strictObject({

@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import { CHAT_ACTOR, DERIVED_OWNER_TOKEN, HOLDER_HASH, HOLDER_SECRET, LIFECYCLE_UID } from "../base/grammar.ts";
-import { actorLists } from "../ledger/actor-rows.ts";
+import { actorPermissionFields } from "../ledger/actor-rows.ts";
 
 export const ChatSessionPath = {
   Open: "/chat-session/open",
@@ -21,7 +21,7 @@ const common = {
   idToken: z.string().min(1),
 } as const;
 
-const { allowSubscribe, allowPublish } = actorLists;
+const { allowSubscribe, allowPublish } = actorPermissionFields;
 
 /** The channel lists default to those of the person's `cli` actor, and the lifetime to 8 hours. */
 export const ChatOpenRequest = z.strictObject({

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ID_TOKEN, USER_NKEY } from "../base/grammar.ts";
 import { RequestedCapabilities } from "../endpoint/capabilities.ts";
-import { ActorRow, actorLists } from "../ledger/actor-rows.ts";
+import { ActorRow, actorPermissionFields } from "../ledger/actor-rows.ts";
 import { LifecycleRef, RunCeiling, RunGrantRow } from "../ledger/run-rows.ts";
 
 const { owner, actor, uid } = LifecycleRef.shape;
@@ -37,7 +37,7 @@ export const AgentEnrolArgs = z.strictObject({
   /** Display name. Defaults to the actor. */
   name: z.string().optional(),
   secretDigest,
-  ...actorLists,
+  ...actorPermissionFields,
   capabilities: RequestedCapabilities,
 });
 export type AgentEnrolArgs = z.infer<typeof AgentEnrolArgs>;

@@ -16,7 +16,7 @@ export function sanitizeToken(token: string): string {
 }
 
 /** Throws if sanitising would leave no letter or digit, because all such names of one length would be the same name. */
-export function assertSurvivesSanitizing(token: string): void {
+export function assertHasLetterOrDigit(token: string): void {
   const sanitized = sanitizeToken(token);
   if (sanitized === token || /[A-Za-z0-9]/.test(sanitized)) return;
   throw badRequest(
@@ -25,7 +25,7 @@ export function assertSurvivesSanitizing(token: string): void {
   );
 }
 
-/** `existing` skips `assertSurvivesSanitizing`, so that a channel older than that rule can still be read or left. */
+/** `existing` skips `assertHasLetterOrDigit`, so that a channel older than that rule can still be read or left. */
 export type ChannelOptions = { readonly existing?: boolean };
 
 /**
@@ -67,7 +67,7 @@ export function channelPattern(text: string, { existing = false }: ChannelOption
         }
         return segment;
       }
-      if (!existing) assertSurvivesSanitizing(segment);
+      if (!existing) assertHasLetterOrDigit(segment);
       return sanitizeToken(segment);
     })
     .join(".");

@@ -8,7 +8,7 @@ const COMPILE_AFTER_USES = 200;
 const schemas = new WeakMap<z.ZodType, { uses: number; fastest: z.ZodType }>();
 
 /** Returns an equivalent of `schema`. Its refinements must be pure, because they may run twice for invalid input. */
-export function hotSchema<Schema extends z.ZodType>(schema: Schema): Schema {
+export function withFastPath<Schema extends z.ZodType>(schema: Schema): Schema {
   let entry = schemas.get(schema);
   if (entry === undefined) schemas.set(schema, (entry = { uses: 0, fastest: schema }));
   entry.uses += 1;

@@ -14,7 +14,7 @@ import { type Json, MAX_DEPTH, isBounded } from "../base/canonical.ts";
 import { CotalError } from "../base/errors.ts";
 import { type SchemaClosure } from "./closure.ts";
 import { SchemaLimit, atLocation, contractInvalid } from "./limits.ts";
-import { SPEND, meteredSchema } from "./metered-schema.ts";
+import { COST_KEYWORD, meteredSchema } from "./metered-schema.ts";
 import { type CpuClock, type Meter, OverBudget, createMeter } from "./meter.ts";
 import { type BoundedPattern, compilePattern } from "./patterns.ts";
 import { REPLACED_KEYWORDS } from "./plain-keywords.ts";
@@ -105,10 +105,10 @@ function buildMeteredValidator(closure: SchemaClosure, compileMeter: Meter, vali
     return { test, toString: () => source } as unknown as RegExp;
   }
 
-  // `meteredSchema` adds the `SPEND` keyword to every subschema, so the generated code calls this for each one.
+  // `meteredSchema` adds `COST_KEYWORD` to every subschema, so the generated code calls this for each one.
   const spend = (data: unknown, weight: number): void => validationMeter.spend(weight + visitCost(data));
   ajv.addKeyword({
-    keyword: SPEND,
+    keyword: COST_KEYWORD,
     schemaType: "number",
     code(context: KeywordCxt) {
       compileMeter.spend(1);

@@ -4,12 +4,12 @@ import { isMap, keyword, schemasUnder } from "./keywords.ts";
 import { REPLACED_KEYWORDS } from "./plain-keywords.ts";
 
 /** The custom keyword that counts a subschema's cost against the CPU budget. Contracts themselves cannot use it. */
-export const SPEND = "cotal-spend";
+export const COST_KEYWORD = "cotal-spend";
 
 /** Returns a copy, because artifact documents are shared. */
 export function meteredSchema(schema: Json): Json {
   if (!isMap(schema)) return schema;
-  const metered: { [key: string]: Json } = { [SPEND]: weightOf(schema) };
+  const metered: { [key: string]: Json } = { [COST_KEYWORD]: weightOf(schema) };
   for (const [name, keywordValue] of Object.entries(schema)) {
     const definition = keyword(name);
     if (definition === undefined || definition.annotation) continue;

@@ -10,7 +10,7 @@ import { z } from "zod";
 import { isBounded } from "../base/canonical.ts";
 import { ID_TOKEN } from "../base/grammar.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../base/errors.ts";
-import { hotSchema } from "../base/hot-schema.ts";
+import { withFastPath } from "../base/hot-schema.ts";
 import { isObject } from "../base/json.ts";
 import { ENVELOPE_VERSION, EndpointEvent, EndpointReply, EndpointRequest } from "./envelope.ts";
 import { parsePlaneSubject, type PlaneSubject } from "./planes.ts";
@@ -86,7 +86,7 @@ function readShape<T>(bytes: Uint8Array, shape: z.ZodType<T>, label: string): Pa
   if (raw["v"] !== ENVELOPE_VERSION) return failure(raw, unsupportedVersion(label));
   if (!isBounded(raw))
     return failure(raw, badRequest(`${label} is nested too deeply, or contains a number out of range`));
-  const parsed = hotSchema(shape).safeParse(raw);
+  const parsed = withFastPath(shape).safeParse(raw);
   if (parsed.success) return { ok: true, value: parsed.data };
   const issue = parsed.error.issues[0];
   return failure(raw, badRequest(`${label}: ${issue?.path.join(".") ?? ""} ${issue?.message ?? ""}`.trim()));

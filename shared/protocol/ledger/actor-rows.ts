@@ -35,7 +35,7 @@ const MAX_ACL_ENTRIES = 500;
 const parent = z.strictObject({ owner: token, actor: token, lifecycleUid: uid });
 
 /** An actor's permissions: read ACL, post ACL, role and capabilities. */
-export const actorLists = {
+export const actorPermissionFields = {
   allowSubscribe: z.array(pattern).max(MAX_ACL_ENTRIES),
   allowPublish: z.array(pattern).max(MAX_ACL_ENTRIES),
   role: z.string().regex(ROLE_TOKEN).optional(),
@@ -56,7 +56,7 @@ export const ActorRow = z.strictObject({
     .min(1)
     .max(MAX_NAME_LENGTH)
     .refine((text) => !NOT_ONE_LINE.test(text)),
-  ...actorLists,
+  ...actorPermissionFields,
   /** The delegating actor and lifecycle, whose permissions this actor cannot exceed. */
   parent: parent.optional(),
   /** SHA-256 of a managed agent's secret, lowercase hex. */

@@ -8,7 +8,7 @@ import { ID_TOKEN, LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../base/grammar.ts";
 import { SERVE_CAPABILITY } from "../endpoint/capabilities.ts";
 import { isEndpointName } from "../endpoint/names.ts";
 import { Scope } from "../endpoint/views.ts";
-import { ActorRow, actorLists } from "./actor-rows.ts";
+import { ActorRow, actorPermissionFields } from "./actor-rows.ts";
 import { AuthorityFamily } from "./endpoint-rows.ts";
 import { recordKey } from "./record-kinds.ts";
 
@@ -55,7 +55,7 @@ const digest = ActorRow.shape.secretDigest.unwrap();
 const unixSeconds = z.int().positive();
 
 /** The only agent that an environment may run, and the most that it may be granted. */
-export const EnvironmentAgent = z.strictObject({ actor: token, ...actorLists });
+export const EnvironmentAgent = z.strictObject({ actor: token, ...actorPermissionFields });
 
 /** What is fixed when an authority is created. */
 export const AuthorityTerms = z.object({

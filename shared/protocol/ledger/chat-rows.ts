@@ -19,7 +19,7 @@ import {
   MAX_NAME_LENGTH,
   NOT_ONE_LINE,
 } from "../base/grammar.ts";
-import { actorLists } from "./actor-rows.ts";
+import { actorPermissionFields } from "./actor-rows.ts";
 
 /** The person's own actor, whose permissions a chat session cannot exceed (§10). */
 export const CHAT_PARENT = "cli";
@@ -78,7 +78,7 @@ export const ChatParentPin = z.strictObject({
 });
 export type ChatParentPin = z.infer<typeof ChatParentPin>;
 
-const { allowSubscribe, allowPublish } = actorLists;
+const { allowSubscribe, allowPublish } = actorPermissionFields;
 
 const Session = z.strictObject({
   v: z.literal(1),

@@ -80,7 +80,8 @@ export const ServingStage = z.strictObject({
 export type ServingStage = z.infer<typeof ServingStage>;
 
 /** Each instance has its own principal, so that evicting it disconnects no one else. */
-export const servingPrincipal = (owner: string, instanceId: string): Principal => principal(owner, `svc_${instanceId}`);
+export const instancePrincipal = (owner: string, instanceId: string): Principal =>
+  principal(owner, `svc_${instanceId}`);
 
 /** `svc.<endpoint>.<instanceId>.spec`: the registration. Its KV revision is the gate's `registrationRevision`. */
 export const ServiceSpec = z.looseObject({

@@ -11,28 +11,28 @@ import { RECORD_KINDS } from "./record-kinds.ts";
 export type FamilyBucket = "auth" | "records" | "acl" | "sessions" | "issued" | "accepted";
 
 /**
- * Retention of each family in the auth bucket. `kept` rows are permanent. `with-gate` rows may be pruned after their
- * gate is retired; nothing reads them after that, so readers treat them as permanent.
+ * Retention of each family in the auth bucket. `with-gate` rows may be pruned after their gate is retired; nothing
+ * reads them after that, so readers treat them as permanent.
  */
 export const AUTH_FAMILIES = {
-  gate: "kept", // Whether a lifecycle may get credentials.
-  epgate: "kept", // Whether an endpoint instance may get credentials.
-  eplogin: "kept", // An endpoint instance's host and latest credential.
-  srcgate: "kept", // Whether a handle may be used to get credentials.
-  servicename: "kept", // Who owns an endpoint name.
-  servicepolicy: "kept", // Reserved by the specification; not written.
-  stage: "kept", // An operation's inputs, saved for retries.
-  actor: "kept", // An actor's grant.
-  rungrant: "kept", // A workflow run's grant.
-  plane: "kept", // Which auth process is the authority plane.
-  chatholder: "kept", // Which chat session a secret belongs to.
-  chatowner: "kept", // An owner's chat sessions.
-  chatsession: "kept", // A chat session's permissions.
+  gate: "permanent", // Whether a lifecycle may get credentials.
+  epgate: "permanent", // Whether an endpoint instance may get credentials.
+  eplogin: "permanent", // An endpoint instance's host and latest credential.
+  srcgate: "permanent", // Whether a handle may be used to get credentials.
+  servicename: "permanent", // Who owns an endpoint name.
+  servicepolicy: "permanent", // Reserved by the specification; not written.
+  stage: "permanent", // An operation's inputs, saved for retries.
+  actor: "permanent", // An actor's grant.
+  rungrant: "permanent", // A workflow run's grant.
+  plane: "permanent", // Which auth process is the authority plane.
+  chatholder: "permanent", // Which chat session a secret belongs to.
+  chatowner: "permanent", // An owner's chat sessions.
+  chatsession: "permanent", // A chat session's permissions.
   cred: "with-gate", // A lifecycle's credential.
   epcred: "with-gate", // An endpoint instance's credential.
   bysrc: "with-gate", // A credential obtained with a handle.
   natkey: "prunable", // The audit record of one connection.
-} as const satisfies Readonly<Record<string, "kept" | "with-gate" | "prunable">>;
+} as const satisfies Readonly<Record<string, "permanent" | "with-gate" | "prunable">>;
 
 /** Whether a delete marker on this key is legitimate. */
 export function isPrunable(bucket: FamilyBucket, key: string): boolean {

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { digestHex, digestOf } from "../base/canonical.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../base/grammar.ts";
-import { actorLists } from "./actor-rows.ts";
+import { actorPermissionFields } from "./actor-rows.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 
@@ -10,7 +10,7 @@ export const LifecycleRef = z.strictObject({ owner: token, actor: token, uid: z.
 export type LifecycleRef = z.infer<typeof LifecycleRef>;
 
 /** The most that a run may ever do. */
-export const RunCeiling = z.strictObject(actorLists);
+export const RunCeiling = z.strictObject(actorPermissionFields);
 export type RunCeiling = z.infer<typeof RunCeiling>;
 
 export const RunGrantRow = z.strictObject({

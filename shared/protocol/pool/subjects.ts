@@ -25,7 +25,7 @@ const WORKER = "worker";
 export const workerCapability = (endpoint: string): string => `${endpoint}:${WORKER}`;
 
 /** The endpoints whose pools these capabilities allow working on. */
-export const workedEndpoints = (capabilities: readonly string[] = []): string[] =>
+export const workerEndpointsOf = (capabilities: readonly string[] = []): string[] =>
   capabilities
     .map(parseCapability)
     .flatMap((parsed) => (parsed?.kind === "endpoint" && parsed.capability === WORKER ? [parsed.endpoint] : []));

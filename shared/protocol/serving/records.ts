@@ -4,9 +4,9 @@
  * Times are epoch milliseconds.
  *
  * An input is a command stored in the space's serving stream, and is identified by its position there. A service's
- * owner is the one process that handles its inputs and commits the resulting records. Its application is the endpoint
- * that runs operations, and its observer is the loop that reports passed deadlines as inputs. A commitment is the
- * SHA-256 digest of a command.
+ * processor is the one process that handles its inputs and commits the resulting records. Its application is the
+ * endpoint that runs operations, and its observer is the loop that reports passed deadlines as inputs. A commitment is
+ * the SHA-256 digest of a command.
  */
 import { hash } from "node:crypto";
 import * as c from "./codec.ts";
@@ -117,7 +117,7 @@ export type Invocation = c.ValueOf<typeof Invocation>;
 /** An operation or rejection, with its key. Both kinds of key have 21 bytes (see `keys.ts`). */
 const Entry = c.struct({ key: c.fixed(21), record: c.inline(194) });
 
-/** An owner's latest commit: its progress through the inputs, the calls that it must make, and the newest records. */
+/** A processor's latest commit: its progress through the inputs, the calls it must make, and the newest records. */
 export const Active = c.record(
   "a",
   c.struct({
@@ -160,7 +160,7 @@ const OperationFields = c.struct({
   deadline: u64,
   correlation: u64,
   phase: c.oneOf([...PHASES, "expired"]),
-  /** The input that ended the wait. Absent if the owner ended it without the observer. */
+  /** The input that ended the wait. Absent if the processor ended it without the observer. */
   resolution: c.optional(u64),
   replyBytes: c.optional(u64),
   result: payload,
@@ -208,7 +208,7 @@ export type RejectionReason = (typeof REJECTION_REASONS)[number];
 
 export const FAMILIES = ["unknown", ...(Object.keys(COMMANDS) as Command["kind"][])] as const;
 
-/** Evidence that the owner rejected an input. */
+/** Evidence that the processor rejected an input. */
 export const Rejection = c.record(
   "e",
   c.struct({

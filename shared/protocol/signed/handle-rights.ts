@@ -21,7 +21,7 @@ export type Rights = {
   readonly withheld: string[];
 };
 
-export type Lender = { readonly owner: string; readonly capabilities: readonly string[] };
+export type RootIssuer = { readonly owner: string; readonly capabilities: readonly string[] };
 type Registered = GovernRow["commands"][number];
 
 function targetOf(command: HandleCommand): TargetBlock | undefined {
@@ -38,7 +38,7 @@ const isSameTarget = (a: TargetBlock | undefined, b: TargetBlock | undefined): b
 export const isInSubtree = (subtree: string, path: string): boolean => `${path}.`.startsWith(`${subtree}.`);
 
 /** Describes the first thing that `child` allows and `parent` does not. */
-export function widening(parent: Handle, child: Handle): string | undefined {
+export function excessOverParent(parent: Handle, child: Handle): string | undefined {
   if (child.exp > parent.exp) return "a later expiry";
   if ((child.nbf ?? child.iat) < (parent.nbf ?? parent.iat)) return "an earlier start";
   if (child.sturdy && !parent.sturdy) return "use after a restart";
@@ -70,7 +70,7 @@ function excessOf(
 /** Intersects grants with what the root handle's issuer may do. `registered` has each endpoint's commands. */
 export function effectiveRights(
   grants: readonly HandleGrant[],
-  lender: Lender,
+  issuer: RootIssuer,
   registered: ReadonlyMap<string, readonly Registered[]>,
 ): Rights {
   const rights: Rights = { commands: [], reads: [], withheld: [] };
@@ -79,20 +79,22 @@ export function effectiveRights(
     for (const command of grant.commands) {
       const declared = registered.get(endpoint)?.find((each) => each.command === command.name);
       const result =
-        declared === undefined ? "no such command is registered" : lendCommand(grant, command, declared, lender);
+        declared === undefined ? "no such command is registered" : lendCommand(grant, command, declared, issuer);
       if (typeof result === "string") rights.withheld.push(`${endpoint} ${command.name}: ${result}`);
       else rights.commands.push(result);
     }
     for (const subtree of grant.reads ?? []) {
+      // The record kind or event name: `build` in `record.build.42`, and empty for `record`.
       const [, name = ""] = subtree.split(".");
-      if (holds(lender, endpoint) || holds(lender, `${endpoint}:${name}`)) rights.reads.push({ endpoint, subtree });
+      if (hasCapability(issuer, endpoint) || hasCapability(issuer, `${endpoint}:${name}`))
+        rights.reads.push({ endpoint, subtree });
       else rights.withheld.push(`${endpoint} ${subtree}: the issuer may not read it`);
     }
   }
   return rights;
 }
 
-const holds = ({ capabilities }: Lender, needed: string): boolean =>
+const hasCapability = ({ capabilities }: RootIssuer, needed: string): boolean =>
   capabilities.some((held) => containsCapability(held, needed));
 
 /** Returns the reason if the command cannot be lent. */
@@ -100,19 +102,20 @@ function lendCommand(
   { endpoint, instanceId }: HandleGrant,
   command: HandleCommand,
   declared: Registered,
-  lender: Lender,
+  issuer: RootIssuer,
 ): LentCommand | string {
   const { modes = [], journal = false } = declared;
   const capability = declared.capability === undefined ? endpoint : `${endpoint}:${declared.capability}`;
-  if (!holds(lender, capability)) return `the issuer lacks the capability ${capability}`;
+  if (!hasCapability(issuer, capability)) return `the issuer lacks the capability ${capability}`;
   if (journal && instanceId !== undefined) return "a submitted command cannot be limited to one instance";
   const target = targetOf(command) ?? (modes.length > 0 ? { mode: AuthzMode.Self } : undefined);
   if (target !== undefined && !modes.includes(target.mode)) return `it does not accept the target mode ${target.mode}`;
   if (target !== undefined && target.mode !== AuthzMode.Self) {
-    // A capability reaches other actors only in `owner` mode. `handle` mode picks one of those actors.
-    const isHeldMode =
+    // The issuer can lend only what it could do itself in `owner` mode: act on actors of its own owner. It may lend
+    // that for all of those actors (`owner` mode) or for one of them (`handle` mode).
+    const isModeAllowed =
       modes.includes(AuthzMode.Owner) && (target.mode === AuthzMode.Owner || target.mode === AuthzMode.Handle);
-    if (!isHeldMode || target.owner !== lender.owner) return "the issuer may not act on this target";
+    if (!isModeAllowed || target.owner !== issuer.owner) return "the issuer may not act on this target";
   }
   return { endpoint, instanceId, command: command.name, target, journal, capability };
 }

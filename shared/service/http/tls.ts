@@ -24,10 +24,10 @@ export type TlsFiles = {
 
 export type TlsEvent =
   /** Expiry time of the certificate in use, in epoch milliseconds. It may be in the past. */
-  | { readonly kind: "ends"; readonly at: number }
+  | { readonly kind: "expiry"; readonly at: number }
   | { readonly kind: "renewed" }
   /** The new files are unusable, so the previous pair stays in use. */
-  | { readonly kind: "kept"; readonly cause: unknown }
+  | { readonly kind: "reload-failed"; readonly cause: unknown }
   /** The key file is accessible to other users. */
   | { readonly kind: "exposed"; readonly warning: string };
 
@@ -52,7 +52,7 @@ export function loadCertificate(
   onEvent: (event: TlsEvent) => void,
 ): WatchedCertificate {
   let expiresAt = Number.NaN;
-  const reportExpiry = (): void => onEvent({ kind: "ends", at: expiresAt });
+  const reportExpiry = (): void => onEvent({ kind: "expiry", at: expiresAt });
   const read = (): Pair => {
     const cert = readPem(files.cert, source.cert, source);
     const key = readPem(files.key, source.key, source);
@@ -77,7 +77,7 @@ export function loadCertificate(
           server.setSecureContext(read());
           onEvent({ kind: "renewed" });
         } catch (cause) {
-          onEvent({ kind: "kept", cause });
+          onEvent({ kind: "reload-failed", cause });
         }
       }, files.pollMs ?? POLL_MS);
       const daily = setInterval(reportExpiry, DAY_MS);

@@ -263,7 +263,7 @@ test("W134.14 PH.03 facts are kept, and doctor reports a short age limit and wor
     CheckAnswer.parse(await space.call("check", {})).findings.filter(({ check }) => check === "goals");
   await until("no pull is left", async () =>
     (await collect(consumersOf(store, names.epf))).some(
-      ({ name, waiting }) => name === effectsDurable(endpoint) && waiting === 0,
+      ({ name, openPulls }) => name === effectsDurable(endpoint) && openPulls === 0,
     ),
   );
   await dave.submit(endpoint, "run", { text: "" });

@@ -312,7 +312,7 @@ describe("wire format", () => {
   });
 
   test("rejects a response encrypted with the wrong key", async () => {
-    answer = (request) => acceptAll(main.by, main.front)({ ...request, sealedFor: newCurveKey() });
+    answer = (request) => acceptAll(main.by, main.front)({ ...request, encryptionKey: newCurveKey() });
     expect(await refusedBecause()).toContain("decrypting");
   });
 
@@ -451,7 +451,7 @@ function sealed(
 const inTheClear =
   (sealed: Answer): Answer =>
   (request) =>
-    sealed({ ...request, sealedFor: undefined });
+    sealed({ ...request, encryptionKey: undefined });
 
 /** A subject that the entry allows. */
 function literal(entry: string): string {

@@ -339,7 +339,7 @@ describe("denials give a reason and write nothing", () => {
           await of().recordConnect(...args);
           await holder.between();
         },
-        recheck: (stamp) => of().recheck(stamp),
+        recheck: (snapshot) => of().recheck(snapshot),
       },
     };
     return holder;

@@ -269,7 +269,7 @@ describe("the scanner pair", () => {
         const scope = { ...freshHolder(OWNER, "auth_ledger"), space: "main", scans };
         const connection = await space.open(await daemonCredential(space, "ledger-scanner", "store", scope));
         connections.push(connection);
-        return { connection, userKey: "U", freshMs: 1000 };
+        return { connection, userKey: "U", renewInMs: 1000 };
       },
       readPlane,
     });

@@ -276,7 +276,7 @@ describe("one plane per space", () => {
         ledger,
         records,
         begin: () => undefined,
-        freshMs: 3_600_000,
+        renewInMs: 3_600_000,
         ended: Promise.race(both.map((store) => store.closed)),
         close: async () => void (await Promise.all(both.map((store) => store.close()))),
       };

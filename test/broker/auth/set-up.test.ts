@@ -103,7 +103,7 @@ describe("connection limits", () => {
           options: { auth_token: bearer, name: connId(uid, "n".repeat(26)) },
           client: { host: "127.0.0.1" },
           expires: 0,
-          sealedFor: undefined,
+          encryptionKey: undefined,
         },
         {
           space: rig.space,

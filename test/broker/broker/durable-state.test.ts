@@ -54,7 +54,7 @@ async function member() {
 test("distinguishes a missing durable from an empty one", async () => {
   expect(await durableState(nc, "DLV_s", "dlv_nobody")).toBeUndefined();
   const { state } = await member();
-  expect(await state()).toMatchObject({ waiting: 0, out: 0, redelivered: 0, startSeq: 1, isInOrder: true });
+  expect(await state()).toMatchObject({ pending: 0, unacked: 0, redelivered: 0, startSeq: 1, isInOrder: true });
   expect(await state()).not.toHaveProperty("deliveredAt");
 });
 
@@ -69,9 +69,9 @@ describe("delivered messages", () => {
     const { put, pull, state } = await member();
     const seqs = [await put(), await put(), await put()];
     const [, second] = [await pull(), await pull()];
-    expect(await state()).toMatchObject({ waiting: 1, out: 2, deliveredSeq: seqs[1], isInOrder: true });
+    expect(await state()).toMatchObject({ pending: 1, unacked: 2, deliveredSeq: seqs[1], isInOrder: true });
     second.respond("+ACK");
-    await until("it is settled", async () => (await state()).out === 1);
+    await until("it is settled", async () => (await state()).unacked === 1);
     const after = await state();
     expect(after.isInOrder).toBe(false);
     expect(after.floorSeq).toBeLessThan(seqs[0] ?? 0);
@@ -85,7 +85,7 @@ describe("delivered messages", () => {
     expect(settledAt).toBeUndefined();
     await setHistoryLimits(nc, "DLV_s", { maxAgeSeconds: null, maxPerSubject: 1 });
     await put();
-    await until("it is out no more", async () => (await state()).out === 0);
+    await until("it is out no more", async () => (await state()).unacked === 0);
     const after = await state();
     expect(after.floorSeq).toBeGreaterThanOrEqual(first);
     expect(after.settledAt).toBeDefined();

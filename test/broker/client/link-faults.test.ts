@@ -48,8 +48,8 @@ async function linked(actor: string) {
 async function pullIsWaiting(stream: string, actor: string): Promise<void> {
   const store = await space.store();
   await until("a pull is waiting", async () => {
-    for await (const { name, waiting, out } of consumersOf(store, stream)) {
-      if (name.includes(actor)) return waiting > 0 && out === 0;
+    for await (const { name, openPulls, unacked } of consumersOf(store, stream)) {
+      if (name.includes(actor)) return openPulls > 0 && unacked === 0;
     }
     return false;
   });
@@ -113,7 +113,9 @@ test("an acknowledgement made while disconnected is sent after the reconnect", a
   await until("it is trying to reconnect", () => link.stalledText().includes("INFO"));
   link.cut();
   const store = await space.store();
-  await expect.poll(() => durableState(store, "TASK_main", "svc_acker"), { timeout: 25_000 }).toMatchObject({ out: 0 });
+  await expect
+    .poll(() => durableState(store, "TASK_main", "svc_acker"), { timeout: 25_000 })
+    .toMatchObject({ unacked: 0 });
 });
 
 test("a NAK of a role request made while disconnected is dropped", async () => {

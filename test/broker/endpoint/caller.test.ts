@@ -179,7 +179,7 @@ describe("requests", () => {
       expect(reply).toMatch(/\.ep\.reply\.(?:com_acme_clerk|delivery)\.\*\.\*\.[^*]+$/);
       expect(reply).toContain(`.${me.principal.owner}.${me.principal.actor}.${me.uid}.`);
     }
-    expect(own.rail.pending()).toBe(0);
+    expect(own.transport.pending()).toBe(0);
   });
 
   test("rejects invalid arguments locally, with their location", async () => {
@@ -370,7 +370,7 @@ describe("failure outcomes", () => {
   });
 
   test("rejects calls above the concurrency limit locally as resource-exhausted", async () => {
-    const narrow = callerOn(requester.nc, requester.inboxPrefix, { rail: { maxPending: 3 } });
+    const narrow = callerOn(requester.nc, requester.inboxPrefix, { transport: { maxPending: 3 } });
     await narrow.client.resolve(ENDPOINT, "put");
     const release: (() => void)[] = [];
     behaviour = {
@@ -399,13 +399,13 @@ describe("failure outcomes", () => {
     const ends = Promise.allSettled(
       Array.from({ length: 1024 }, () => rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 1500 })),
     );
-    await expect.poll(() => rig.rail.pending()).toBe(1024);
+    await expect.poll(() => rig.transport.pending()).toBe(1024);
     expect(await failure(rig.client.call(ENDPOINT, "put", { at: "one more" }))).toMatchObject({
       code: "resource-exhausted",
       outcome: "not-executed",
     });
     expect((await ends).every(({ status }) => status === "rejected")).toBe(true);
-    expect(rig.rail.pending()).toBe(0);
+    expect(rig.transport.pending()).toBe(0);
   });
 
   test.each([0, -1, 1.5, 600_001])("a deadline of %d is refused before anything is sent", async (deadlineMs) => {
@@ -518,7 +518,7 @@ describe("cast", () => {
     await expect.poll(() => foreign.received.length).toBeGreaterThan(before);
     expect(foreign.received.at(-1)?.request).toMatchObject({ replyExpected: false, args: { at: "x" } });
     expect(foreign.received.at(-1)?.request.deadlineMs).toBeUndefined();
-    expect(rig.rail.pending()).toBe(0);
+    expect(rig.transport.pending()).toBe(0);
   });
 
   test("W135.02: an answer to a cast reaches nobody", async () => {

@@ -49,8 +49,8 @@ beforeAll(async () => {
     }),
   });
   await startReads(server.nc, SPACE, { artifacts: artifactsOf(refuser), endpoints: [] });
-  const { rail } = callerOn(requester.nc, requester.inboxPrefix, { rail: { space: SPACE } });
-  client = createEndpointClient({ rail });
+  const { transport } = callerOn(requester.nc, requester.inboxPrefix, { transport: { space: SPACE } });
+  client = createEndpointClient({ transport });
 });
 beforeEach(() => {
   refusals = [];

@@ -112,7 +112,7 @@ test("W135.08: only the broker's no-responders says that an instance is gone", a
 test("a denied reply subscription fails the call immediately with outcome unknown", async () => {
   const deaf = callerOn(await broker.login("deaf"), prefix);
   const error = await failure(
-    deaf.rail.ask({ address: { route: "one", endpoint: ENDPOINT, command: "look" }, args: {} }, 5000),
+    deaf.transport.ask({ address: { route: "one", endpoint: ENDPOINT, command: "look" }, args: {} }, 5000),
   );
   expect(error).toMatchObject({ code: "permission-denied", outcome: "unknown" });
 });

@@ -78,7 +78,7 @@ test("W135.07: completes early when every instance replies", async () => {
     deadlineMs: expect.any(Number) as number,
   });
   expect(all[0]?.received.at(-1)?.request.bind).toBeUndefined();
-  expect(rig.rail.pending()).toBe(0);
+  expect(rig.transport.pending()).toBe(0);
 });
 
 test("W135.07: a silent instance is missing and the result is partial", async () => {
@@ -195,7 +195,7 @@ test("W135.07: an empty registry is failed-precondition, and nothing is sent", a
 
 test("W135.07: an unreadable registry is failed-precondition, and nothing is sent", async () => {
   const [one] = await startAll(undefined);
-  const lonely = callerOn(requester.nc, requester.inboxPrefix, { rail: { space: "elsewhere" } });
+  const lonely = callerOn(requester.nc, requester.inboxPrefix, { transport: { space: "elsewhere" } });
   expect(await failure(lonely.client.scatter(ENDPOINT, "look", { at: "x" }))).toMatchObject({
     code: "failed-precondition",
     outcome: "not-executed",

@@ -62,7 +62,7 @@ beforeAll(async () => {
   broker = await startBroker({ lines: [`http: "127.0.0.1:${monitor}"`] });
   requester = await connectToBroker(broker.url, "requester");
   server = await connectToBroker(broker.url, "server");
-  rig = callerOn(noted(requester.nc), requester.inboxPrefix, { rail: { maxPending: 4 } });
+  rig = callerOn(noted(requester.nc), requester.inboxPrefix, { transport: { maxPending: 4 } });
   await startForeign({
     nc: server.nc,
     space: SPACE,
@@ -70,8 +70,8 @@ beforeAll(async () => {
     epoch: EPOCH,
     commands: { look: (received) => answer(received) },
   });
-  // Establish the rail's long-lived subscriptions.
-  await rig.rail.ask({ address: ADDRESS, args: {} }, 5000);
+  // Establish the transport's long-lived subscriptions.
+  await rig.transport.ask({ address: ADDRESS, args: {} }, 5000);
 });
 beforeEach(() => {
   steps = [];
@@ -84,7 +84,7 @@ afterAll(async () => {
 });
 
 test("W132.06: each request subscribes first and removes finished subscriptions", async () => {
-  for (let n = 0; n < 4; n += 1) await rig.rail.ask({ address: ADDRESS, args: { n } }, 5000);
+  for (let n = 0; n < 4; n += 1) await rig.transport.ask({ address: ADDRESS, args: { n } }, 5000);
   // The first request's leftovers depend on earlier calls.
   const [, first, second, third] = steps.filter(({ what }) => what === "publish").map(({ nonce }) => nonce);
   expect(new Set([first, second, third]).size).toBe(3);
@@ -105,9 +105,9 @@ test("W132.06: an idle client removes its last subscription", async () => {
   // Only the sentinel remains.
   const before = 1;
   expect(await eventually(held, (count) => count <= before)).toBe(before);
-  await Promise.all([1, 2, 3].map((n) => rig.rail.ask({ address: ADDRESS, args: { n } }, 5000)));
+  await Promise.all([1, 2, 3].map((n) => rig.transport.ask({ address: ADDRESS, args: { n } }, 5000)));
   answer = () => NOTHING;
-  expect((await failure(rig.rail.ask({ address: ADDRESS, args: {} }, 50))).code).toBe("deadline-exceeded");
+  expect((await failure(rig.transport.ask({ address: ADDRESS, args: {} }, 50))).code).toBe("deadline-exceeded");
   expect(await eventually(held, (count) => count <= before)).toBe(before);
   const opened = steps.filter(({ what }) => what === "subscribe").map(({ nonce }) => nonce);
   const ended = new Set(steps.filter(({ what }) => what === "end").map(({ nonce }) => nonce));
@@ -123,21 +123,21 @@ test("W132.06 W132.12: a completed call ignores further replies, even from a lat
     received.answer({ ok: true, data: { seen: "second" } }, { epoch: EPOCH + 1 });
     return NOTHING;
   };
-  expect((await rig.rail.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
+  expect((await rig.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
   seen[0]?.answer({ ok: true, data: { seen: "third" } }, { epoch: EPOCH + 2 });
   await server.nc.flush();
   await requester.nc.flush();
   answer = () => ({ seen: "x" });
   // If the later epoch had been recorded, this reply would be rejected as stale.
-  expect((await rig.rail.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
+  expect((await rig.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
 });
 
 test("subscriptions never exceed the concurrency limit plus one", async () => {
   for (let round = 0; round < 20; round += 1) {
-    const asked = [1, 2, 3, 4, 5].map((n) => rig.rail.ask({ address: ADDRESS, args: { n } }, 5000));
+    const asked = [1, 2, 3, 4, 5].map((n) => rig.transport.ask({ address: ADDRESS, args: { n } }, 5000));
     expect(await failure(Promise.all(asked))).toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
     await Promise.allSettled(asked);
-    expect(rig.rail.pending()).toBe(0);
+    expect(rig.transport.pending()).toBe(0);
   }
   const standing = new Set<string>();
   let most = 0;
@@ -157,7 +157,7 @@ test("ids are unique within and across rails", async () => {
   };
   const other = callerOn(requester.nc, requester.inboxPrefix);
   for (let n = 0; n < 12; n += 1) {
-    for (const { rail } of [rig, other]) await rail.ask({ address: ADDRESS, args: {} }, 5000);
+    for (const { transport } of [rig, other]) await transport.ask({ address: ADDRESS, args: {} }, 5000);
   }
   expect(ids).toHaveLength(24);
   expect(new Set(ids).size).toBe(24);

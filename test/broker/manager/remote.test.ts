@@ -3,7 +3,7 @@ import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { exchangeAt } from "../../../cli/auth/sign-in.ts";
-import { operatorCredentials, withRail } from "../../../cli/connection/operator.ts";
+import { operatorCredentials, withClient } from "../../../cli/connection/operator.ts";
 import { resolveTarget } from "../../../cli/connection/target.ts";
 import {
   consumeBootstrapFile,
@@ -284,7 +284,7 @@ test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing i
   const { secret: bootstrapSecret, secretDigest: bootstrapDigest } = newAgentSecret();
   const environment = { owner: space.session.me.principal.owner, environmentId: "box" };
   const terms = { expires: Math.floor(Date.now() / 1000) + 3600, agent: { actor: "boxed", ...NO_PERMISSIONS } };
-  await withRail(target(), operatorCredentials(target()), ({ call }) =>
+  await withClient(target(), operatorCredentials(target()), ({ call }) =>
     call("auth", "environment-admit", { ...environment, ...terms, bootstrapDigest }),
   );
   const [file, hosting] = [join(space.root, "bootstrap.json"), hostingIn("box")];

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
 import { openBucket } from "../../../services/manager/transfers/bucket.ts";
 import { removeIdleUploads } from "../../../services/manager/transfers/command.ts";
-import { type Stage, receiveTranscript } from "../../../services/manager/transfers/receive.ts";
+import { type SendPiece, receiveTranscript } from "../../../services/manager/transfers/receive.ts";
 import { TRANSFER_IDLE_MS, openStaging } from "../../../services/manager/transfers/staging.ts";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { SimulatedCrash, type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
@@ -114,7 +114,7 @@ test.for(crashPoints(4))("a receiver that crashes $when write $at is completed b
   const { upload, writer, expectCompletes } = await newTransfer();
   await transfer.uploadFrom(writer(), upload, START);
   const { effect } = createWriter({ nc: store.nc, crashAt });
-  const stage: Stage = async (piece) =>
+  const stage: SendPiece = async (piece) =>
     openStaging(stagingDirectory()).stage({ owner: admin.me.principal.owner, hex: upload.hex, piece });
   const bucket = openBucket(store.nc, "main", to, { effect });
   const crashing = receiveTranscript(bucket, upload.hex, (piece) => (piece ? effect(() => stage(piece)) : stage()));

@@ -124,7 +124,7 @@ test.each([1, 2, 3, 4, 5])(
     for (let n = 0; n < AHEAD; n += 1) await rig.send(spec, "later");
     await rig.repair(0);
     expect(await rig.next(spec)).toBe("new");
-    expect(await rig.state(spec)).toMatchObject({ waiting: AHEAD });
+    expect(await rig.state(spec)).toMatchObject({ pending: AHEAD });
     expect(await rig.findings()).toMatchObject([{ level: "warning" }]);
   },
 );

@@ -1,7 +1,7 @@
-/** Admission, outcomes and recovery, through a gateway, an owner and an application on a real broker. */
+/** Admission, outcomes and recovery, through a gateway, a processor and an application on a real broker. */
 import { createHash, generateKeyPairSync } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ServiceState } from "../../../services/serving/owner/state.ts";
+import { ServiceState } from "../../../services/serving/processor/state.ts";
 import { leaderGet } from "../../../shared/broker/storage/reads.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { encode } from "../../../shared/protocol/serving/codec.ts";
@@ -31,14 +31,14 @@ test("S.09 S.14 S.21 a receipt names only the stage reached, and the signed byte
   const service = await createService(rig, "stages");
   const { caller, application } = service;
   const { nc, stream } = rig.parts.store;
-  await service.stopOwner();
+  await service.stopProcessor();
   const signed = caller.sign(1, "hold");
   const accepted = await caller.offer(signed);
   const input = Number(accepted["input"]);
   expect(accepted).toEqual({ code: 202, stage: "ingress_accepted", input });
   expect((await leaderGet(nc, stream, input))?.data).toEqual(encode(SignedSend, signed));
 
-  service.startOwner();
+  service.startProcessor();
   await untilPending(service, 1);
   const diagnostic = { code: "serving.operation_admitted", outcome: "pending", actions: ["inspect", "cancel_wait"] };
   const pending = { correlation: input, destination: "unconfirmed", diagnostic };
@@ -59,7 +59,7 @@ test("S.09 S.14 S.21 a receipt names only the stage reached, and the signed byte
   expect(application.invocations).toMatchObject([
     { caller: dotForm(caller.who), service: "stages", operation: 1, revision: 1 },
   ]);
-  // A waiting request is answered from the owner's announcement, which must agree with the stored record.
+  // A waiting request is answered from the processor's announcement, which must agree with the stored record.
   expect((await caller.client.send(2, "x")).status).toEqual(atAnyRevision(await caller.client.status(2)));
 });
 
@@ -152,12 +152,12 @@ test("S.08 full quotas refuse new commands, but not retries, reads or cancellati
   const { caller } = service;
   // The binding and the policy are the first two inputs.
   const { url } = await rig.parts.startGateway({ maxBacklog: 2, maxInputs: 4 });
-  await service.stopOwner();
+  await service.stopProcessor();
   const first = caller.sign(1, "hold");
   for (const signed of [first, caller.sign(2, "hold"), first])
     expect(await caller.offer(signed, url)).toMatchObject({ code: 202 });
   expect(await caller.offer(caller.sign(3, "a"), url)).toMatchObject({ code: 429, reason: "backlog_full" });
-  service.startOwner();
+  service.startProcessor();
   await untilPending(service, 2);
   expect(await caller.offer(caller.sign(3, "a"), url)).toMatchObject({ code: 507, reason: "storage_full" });
   const client = new ServingClient({ ...caller, urls: [url] });
@@ -174,11 +174,11 @@ test("a full backlog accepts a limited number of cancellations for a pending ope
     (await caller.offer(signSend(caller.profile, caller.key, { kind: "cancel", operation }), url)).code;
   await caller.offer(caller.sign(1, "hold"));
   await untilPending(service, 1);
-  await service.stopOwner();
+  await service.stopProcessor();
   await caller.offer(caller.sign(2, "a"));
   expect(await cancel(9)).toBe(429);
   for (const code of [202, 202, 202, 202, 429]) expect(await cancel(1)).toBe(code);
-  service.startOwner();
+  service.startProcessor();
   await untilPending(service, 0);
   expect(await caller.history(1)).toEqual(["pending", "cancelled"]);
 });
@@ -188,7 +188,7 @@ test("one caller cannot use up a service's storage", async () => {
   const [busy, quiet] = [service.caller, await service.addCaller("quiet")];
   const { url } = await rig.parts.startGateway({ maxInputs: 40 });
   const full = { code: 507, reason: "storage_full" };
-  await service.stopOwner();
+  await service.stopProcessor();
   // The binding and the policies are three inputs, and two are reserved.
   for (let id = 1; id <= 35; id += 1) expect(await busy.offer(busy.sign(id, "a"), url)).toMatchObject({ code: 202 });
   expect(await busy.offer(busy.sign(36, "a"), url)).toMatchObject(full);
@@ -206,8 +206,8 @@ test("S.22 S.23 S.24 S.25 S.33 S.34 S.35 each way of ending has its own outcome,
   await client.cancel(3);
   await until("the application learns of it", () => application.cancellations.length > 0);
   await expectTimeout(service, 4);
-  await service.stopOwner();
-  service.startOwner({ observeMs: 1e9, graceMs: 0 });
+  await service.stopProcessor();
+  service.startProcessor({ observeMs: 1e9, graceMs: 0 });
   await expectTimeout(service, 5);
   application.release();
   await client.cancel(1);
@@ -288,13 +288,13 @@ test("S.06 S.10 a policy change takes effect in input order", async () => {
   const { caller, configuration } = service;
   const { principal } = caller.profile;
   const { store } = rig.parts;
-  await service.stopOwner();
+  await service.stopProcessor();
   const policy = await store.read(configuration.service, servingKey.policy(principal));
   await caller.offer(caller.sign(1, "hold"));
   const change = { ...policy?.value, kind: "policy", principal, expectedRevision: 1, command: false } as Command;
   await store.append(configuration.service, configuration.administrator, change);
   const { input } = await caller.offer(caller.sign(2, "a"));
-  service.startOwner();
+  service.startProcessor();
   expect(await rejectionOf(service, principal, Number(input))).toMatchObject({
     reason: "policy_denied",
     witness: { revision: 2, command: false },
@@ -302,8 +302,8 @@ test("S.06 S.10 a policy change takes effect in input order", async () => {
   expect(await caller.client.status(1)).toMatchObject({ policyRevision: 1 });
 });
 
-test("S.18 S.30 an owner that is out of date or cannot read a record commits nothing", async () => {
-  const { caller, configuration, stopOwner, startOwner } = await createService(rig, "fenced");
+test("S.18 S.30 a processor that is out of date or cannot read a record commits nothing", async () => {
+  const { caller, configuration, stopProcessor, startProcessor } = await createService(rig, "fenced");
   const { store } = rig.parts;
   const { principal } = caller.profile;
   const stale = await ServiceState.load(store, configuration);
@@ -312,14 +312,14 @@ test("S.18 S.30 an owner that is out of date or cannot read a record commits not
   await expect(stale.commit([input], 0)).rejects.toMatchObject({ code: "conflict" });
   expect(await caller.history(2)).toEqual([]);
 
-  await stopOwner();
+  await stopProcessor();
   await store.createOnce(
     store.subjects.record(configuration.service, servingKey.operation(principal, 3)),
     Buffer.from("failed"),
   );
   const signed = caller.sign(3, "c");
   await caller.offer(signed);
-  expect(await startOwner().ended).toMatchObject({ reason: "invalid_evidence" });
+  expect(await startProcessor().ended).toMatchObject({ reason: "invalid_evidence" });
   expect(await caller.offer(signed)).toMatchObject({ stage: "ingress_accepted" });
   await expect(caller.client.status(3)).rejects.toMatchObject({ status: 500, reason: "invalid_evidence" });
 });

@@ -31,18 +31,18 @@ async function startProcess({ space: { url, state } }: Rig, party: Party, point:
   };
 }
 
-/** Runs an owner or gateway in this process. It makes no write after its crash point. */
+/** Runs a processor or gateway in this process. It makes no write after its crash point. */
 async function startSimulated({ parts }: Rig, party: Party, point: WriteCrashPoint): Promise<Doomed> {
   const { promise: crashed, resolve: kill } = deferred<void>();
   const setup = { crashAt: { ...point, kill } };
-  if (party.party === "owner")
-    return { url: "", crashed: crashed.then(parts.startOwner(party.configuration, setup).stop) };
+  if (party.party === "processor")
+    return { url: "", crashed: crashed.then(parts.startProcessor(party.configuration, setup).stop) };
   return { url: (await parts.startGateway(setup)).url, crashed };
 }
 
 async function expectOneOutcome({ caller, slots }: TestService, id: number, phase: string): Promise<void> {
   await until("the operation has ended", async () => (await caller.history(id)).length > 1);
-  // Once a later command has completed, the owner has also handled any repeated input.
+  // Once a later command has completed, the processor has also handled any repeated input.
   expect(await caller.settle(caller.sign(id + 1000, "later"))).toMatchObject({ stage: "completed" });
   expect(await caller.history(id)).toEqual(["pending", phase]);
   expect(await caller.client.status(id)).toMatchObject({ phase });
@@ -61,68 +61,68 @@ export function testCrashes(daemons: "simulated" | "processes"): void {
   }, 120_000);
   afterAll(() => rig.stop());
 
-  /** Stores `inputs` while there is no owner, lets an owner crash on them, and starts its successor. */
-  const crashOwner = async (point: WriteCrashPoint, inputs: () => Promise<unknown>): Promise<void> => {
-    // This commit leaves nothing to copy, so the next owner's first write is for `inputs`.
+  /** Stores `inputs` while there is no processor, lets a processor crash on them, and starts its successor. */
+  const crashProcessor = async (point: WriteCrashPoint, inputs: () => Promise<unknown>): Promise<void> => {
+    // This commit leaves nothing to copy, so the next processor's first write is for `inputs`.
     await service.admin("policy", { caller: service.caller.who });
-    await service.stopOwner();
+    await service.stopProcessor();
     await inputs();
     await (
-      await start(rig, { party: "owner", configuration: service.configuration }, point)
+      await start(rig, { party: "processor", configuration: service.configuration }, point)
     ).crashed;
-    service.startOwner();
+    service.startProcessor();
   };
-  /** Admits an operation that gets no reply, and leaves its timeout to the next owner. */
+  /** Admits an operation that gets no reply, and leaves its timeout to the next processor. */
   const admitHeld = async (timeoutMs: number): Promise<number> => {
     const [{ caller }, id] = [service, (lastId += 1)];
-    await service.stopOwner();
-    service.startOwner({ observeMs: 1e9, graceMs: 1e9 });
+    await service.stopProcessor();
+    service.startProcessor({ observeMs: 1e9, graceMs: 1e9 });
     const signed = caller.sign(id, "hold", { deadline: Date.now() + timeoutMs });
     await until("the input is handled", async () => (await caller.offer(signed))["stage"] !== "ingress_accepted");
     return (await caller.history(id)).length === 0 ? admitHeld(timeoutMs * 2) : id;
   };
 
-  test.each(points(4))("owner, $when write $at of admission, reply, completion and copy", async (point) => {
+  test.each(points(4))("processor, $when write $at of admission, reply, completion and copy", async (point) => {
     const [{ caller, application }, id] = [service, (lastId += 1)];
-    await crashOwner(point, () => caller.offer(caller.sign(id, "a")));
+    await crashProcessor(point, () => caller.offer(caller.sign(id, "a")));
     await expectOneOutcome(service, id, "completed");
     expect(application.invocations.filter(({ operation }) => operation === id)).toHaveLength(1);
   });
 
-  test.each(points(3))("owner, $when write $at of a timeout", async (point) => {
+  test.each(points(3))("processor, $when write $at of a timeout", async (point) => {
     const id = await admitHeld(200);
-    await crashOwner(point, async () => undefined);
+    await crashProcessor(point, async () => undefined);
     await expectOneOutcome(service, id, "timed_out");
   });
 
-  test.each(points(2))("owner, $when write $at of a cancellation", async (point) => {
+  test.each(points(2))("processor, $when write $at of a cancellation", async (point) => {
     const id = await admitHeld(500_000);
-    await crashOwner(point, () => service.caller.client.cancel(id, { waitMs: 0 }));
+    await crashProcessor(point, () => service.caller.client.cancel(id, { waitMs: 0 }));
     await expectOneOutcome(service, id, "cancelled");
     await until("the application learns of it", () =>
       service.application.cancellations.some(({ operation }) => operation === id),
     );
   });
 
-  test.each(points(2))("owner, $when write $at of a rejection", async (point) => {
+  test.each(points(2))("processor, $when write $at of a rejection", async (point) => {
     const [{ caller }, id] = [service, (lastId += 1)];
     const signed = caller.sign(id, "a", { codec: 9 });
-    await crashOwner(point, () => caller.offer(signed));
+    await crashProcessor(point, () => caller.offer(signed));
     expect(await caller.settle(signed)).toMatchObject({ reason: "codec_mismatch" });
     expect([await caller.history(id), await service.slots()]).toEqual([[], []]);
   });
 
-  test.each(points(1))("owner, $when committing a binding together with an admission", async (point) => {
-    const { caller, configuration, stopOwner, startOwner } = await createService(rig, `binding${point.when}`);
+  test.each(points(1))("processor, $when committing a binding together with an admission", async (point) => {
+    const { caller, configuration, stopProcessor, startProcessor } = await createService(rig, `binding${point.when}`);
     const { store } = rig.parts;
     const signed = caller.sign(1, "a");
-    await stopOwner();
+    await stopProcessor();
     await caller.offer(signed);
     await store.append(configuration.service, configuration.administrator, { kind: "retire", expectedRevision: 1 });
     await (
-      await start(rig, { party: "owner", configuration }, point)
+      await start(rig, { party: "processor", configuration }, point)
     ).crashed;
-    startOwner();
+    startProcessor();
     expect(await caller.settle(signed)).toMatchObject({ stage: "completed" });
     for (const revision of [undefined, 2])
       expect(await store.binding(configuration.service, revision)).toMatchObject({ revision: 2, retired: true });

@@ -1,12 +1,12 @@
-/** The gateway, owner and application, started separately so that a test can stop or crash each one. */
+/** The gateway, processor and application, started separately so that a test can stop or crash each one. */
 import { actorReader } from "../../../services/serving/actors.ts";
 import { servingConfig, type ServingSettings } from "../../../services/serving/config.ts";
 import { listen } from "../../../services/serving/gateway/listen.ts";
 import { createRealm } from "../../../services/serving/gateway/realm.ts";
-import { applicationCalls } from "../../../services/serving/owner/application-calls.ts";
-import { type OwnerOptions, runOwner } from "../../../services/serving/owner/owner.ts";
+import { applicationCalls } from "../../../services/serving/processor/application-calls.ts";
+import { type ProcessorOptions, runProcessor } from "../../../services/serving/processor/processor.ts";
 import { ServingStore } from "../../../services/serving/store.ts";
-import { gatewayTelemetry, ownerTelemetry } from "../../../services/serving/telemetry.ts";
+import { gatewayTelemetry, processorTelemetry } from "../../../services/serving/telemetry.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
 import { createMetrics } from "../../../shared/daemon/metrics.ts";
@@ -23,7 +23,7 @@ import { scopeOptions } from "../scope.ts";
 type Crash = { readonly crashAt?: WriteCrashPoint };
 export type GatewaySetup = Crash &
   Partial<ServingSettings> & { readonly bodyTimeoutMs?: number; readonly perCaller?: number };
-export type OwnerSetup = Crash & Pick<OwnerOptions, "observeMs" | "graceMs">;
+export type ProcessorSetup = Crash & Pick<ProcessorOptions, "observeMs" | "graceMs">;
 export type Parts = Awaited<ReturnType<typeof joinAsDaemon>>;
 
 /** Connects with the daemon's real credentials. */
@@ -35,7 +35,10 @@ export function joinAsDaemon(space: { readonly url: string; readonly state: stri
     const readActor = actorReader(brokerLedgerStore(nc, createWriter({ nc }), scope.space), instance.mode);
     const sinks = { log: scope.log, metrics: createMetrics({ daemon: "serving", processMetrics: false }) };
     const telemetry = gatewayTelemetry(sinks);
-    const ownerOptions = { call: applicationCalls(scope, instance), telemetry: ownerTelemetry(sinks)(scope.space) };
+    const processorOptions = {
+      call: applicationCalls(scope, instance),
+      telemetry: processorTelemetry(sinks)(scope.space),
+    };
 
     const startGateway = async (setup: GatewaySetup = {}) => {
       const settings = { ...servingConfig.read({ env: {} }).values, port: 0, ...setup };
@@ -49,12 +52,12 @@ export function joinAsDaemon(space: { readonly url: string; readonly state: stri
       return { ...gateway, store: served.store };
     };
     /** Runs without a lease. `ended` resolves with the error that stopped it, if any. */
-    const startOwner = (configuration: Configuration, setup: OwnerSetup = {}) => {
+    const startProcessor = (configuration: Configuration, setup: ProcessorSetup = {}) => {
       const stopping = new AbortController();
-      const options = { ...ownerOptions, store: openStore(setup), observeMs: 20, ...setup };
+      const options = { ...processorOptions, store: openStore(setup), observeMs: 20, ...setup };
       // Like the daemon, start again if the broker was too slow.
       const run = (): Promise<unknown> =>
-        runOwner(options, configuration, stopping.signal).catch((error: unknown) =>
+        runProcessor(options, configuration, stopping.signal).catch((error: unknown) =>
           isCode(error, "unavailable") && !stopping.signal.aborted ? run() : error,
         );
       const ended = run();
@@ -65,7 +68,7 @@ export function joinAsDaemon(space: { readonly url: string; readonly state: stri
       scope.onStop(stop);
       return { ended, stop };
     };
-    return { store: openStore(), origin: dotForm(instance.me.principal), readActor, startGateway, startOwner };
+    return { store: openStore(), origin: dotForm(instance.me.principal), readActor, startGateway, startProcessor };
   });
 }
 

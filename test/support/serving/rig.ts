@@ -1,4 +1,4 @@
-/** A space with an in-process gateway. Each test creates its own service, with an owner, an application and a caller. */
+/** A space with an in-process gateway. Each test creates its own service, processor, application and caller. */
 import { generateKeyPairSync } from "node:crypto";
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -20,7 +20,7 @@ import type { CallContext } from "../../../shared/serve/handlers.ts";
 import { type Invocation, ServingClient } from "../../../shared/serving/index.ts";
 import { commandRequest, publicKeyHex, signSend } from "../../../shared/serving/signing.ts";
 import { startSpace } from "../space.ts";
-import { type OwnerSetup, hostApplication, joinAsDaemon } from "./parts.ts";
+import { type ProcessorSetup, hostApplication, joinAsDaemon } from "./parts.ts";
 
 export type Rig = Awaited<ReturnType<typeof startRig>>;
 export type TestService = Awaited<ReturnType<typeof createService>>;
@@ -83,7 +83,7 @@ export async function createService(rig: Rig, name: string) {
   const published = admin("publish", { endpoint });
   await created.promise;
   const configuration = (await store.findService(name)) as Configuration;
-  let owner = parts.startOwner(configuration);
+  let processor = parts.startProcessor(configuration);
   await published;
   const addCaller = (actor: string, policy: object = {}, capabilities = [endpoint]) =>
     createCaller(rig, `${name}_${actor}`, capabilities, (args) => admin("policy", { ...args, ...policy }));
@@ -94,8 +94,8 @@ export async function createService(rig: Rig, name: string) {
     admin,
     addCaller,
     caller: await addCaller("ci"),
-    stopOwner: () => owner.stop(),
-    startOwner: (setup?: OwnerSetup) => (owner = parts.startOwner(configuration, setup)),
+    stopProcessor: () => processor.stop(),
+    startProcessor: (setup?: ProcessorSetup) => (processor = parts.startProcessor(configuration, setup)),
     slots: async () => (await store.read(configuration.service, servingKey.active))?.value.slots,
   };
 }

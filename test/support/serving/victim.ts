@@ -9,7 +9,7 @@ import type { ApplicationSetup } from "./parts.ts";
 
 export type Victim = { readonly url: string; readonly state: string; readonly point: WriteCrashPoint } & Party;
 export type Party =
-  | { readonly party: "owner"; readonly configuration: Configuration }
+  | { readonly party: "processor"; readonly configuration: Configuration }
   | { readonly party: "gateway" }
   | { readonly party: "application"; readonly setup: ApplicationSetup; readonly effects: string }
   | { readonly party: "client"; readonly options: ServingClientOptions; readonly operation: number };
@@ -39,5 +39,5 @@ if (victim.party === "application") {
   process.send?.((await (await joinAsDaemon(victim)).startGateway({ crashAt })).url);
 } else {
   const parts = await joinAsDaemon(victim);
-  process.send?.("ready", () => parts.startOwner(victim.configuration, { crashAt }));
+  process.send?.("ready", () => parts.startProcessor(victim.configuration, { crashAt }));
 }

@@ -8,7 +8,8 @@ test("holds the same entries in the same order as a Map, however often it become
       const [actual, expected] = [new TransientMap<number, number>(), new Map<number, number>()];
       for (const [isSet, key, value] of steps) {
         if (isSet) for (const map of [actual, expected]) map.set(key, value);
-        else expect(actual.delete(key)).toBe(expected.delete(key));
+        const [wasDeleted, shouldBeDeleted] = isSet ? [] : [actual.delete(key), expected.delete(key)];
+        expect(wasDeleted).toBe(shouldBeDeleted);
         expect([actual.size, actual.get(key), [...actual]]).toEqual([expected.size, expected.get(key), [...expected]]);
       }
     }),

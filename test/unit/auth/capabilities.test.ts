@@ -94,9 +94,9 @@ describe("a connect", () => {
     const { ledger, authority, act } = await enrolled();
     const opened = async () => {
       const checked = await authority.check(act);
-      return checked.ok ? checked.opened.commands.map(({ command }) => command) : checked.reason;
+      return checked.ok ? checked.allowed.commands.map(({ command }) => command) : checked.reason;
     };
-    expect(await authority.check(act)).toMatchObject({ ok: true, opened: { serves: true } });
+    expect(await authority.check(act)).toMatchObject({ ok: true, allowed: { serves: true } });
     expect(await opened()).toEqual(["log", "say", "stop"]);
     ledger.put("records", headKey(ECHO), headOf(ECHO, [{ command: "say", capability: "other" }, { command: "new" }]));
     expect(await opened()).toEqual(["new"]);
@@ -104,7 +104,7 @@ describe("a connect", () => {
 
   test("an unregistered endpoint grants nothing and does not block the connect", async () => {
     const { authority, act } = await enrolled({ capabilities: ["com.example.none@all"] });
-    expect(await authority.check(act)).toMatchObject({ ok: true, opened: { commands: [], serves: false } });
+    expect(await authority.check(act)).toMatchObject({ ok: true, allowed: { commands: [], serves: false } });
   });
 
   test("a corrupt head denies only actors that have a capability for it", async () => {
@@ -116,7 +116,7 @@ describe("a connect", () => {
     await authority.grant(grant({ actor: "bob", capabilities: ["serve", "com.example.job"] }));
     const { uid, credentialId } = await authority.enrol({ owner: OWNER, actor: "bob" }, SIGN_IN);
     const bob = { owner: OWNER, actor: "bob", lifecycleUid: uid, credentialId };
-    expect(await authority.check(bob)).toMatchObject({ ok: true, opened: { serves: true } });
+    expect(await authority.check(bob)).toMatchObject({ ok: true, allowed: { serves: true } });
   });
 
   test("W131L.11 reads heads only for endpoint capabilities, and never in the recheck", async () => {
@@ -145,13 +145,13 @@ describe("a connect", () => {
     const checked = await authority.check(named);
     expect(read.toSorted()).toEqual([...rows, "records govern"].toSorted());
     read.length = 0;
-    if (checked.ok) await authority.recheck(checked.stamp);
+    if (checked.ok) await authority.recheck(checked.snapshot);
     expect(read.toSorted()).toEqual(["auth actor", "auth cred", "auth gate"]);
     // A view has no agent capabilities, so no head is read.
     const viewed = await actOf([...ALL, "admin"]);
     read.length = 0;
     const none = { commands: [], serves: false };
-    expect(await authority.check({ ...viewed, view: "admin" })).toMatchObject({ ok: true, opened: none });
+    expect(await authority.check({ ...viewed, view: "admin" })).toMatchObject({ ok: true, allowed: none });
     expect(read.toSorted()).toEqual(rows);
   });
 });

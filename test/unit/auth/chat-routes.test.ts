@@ -51,7 +51,7 @@ function serving(rig: EdgeRig, over: Partial<ChatRouteOptions> = {}): Omit<Route
     limits: rig.limits,
     budget: createProbingBudget(DEFAULT_PROBES, () => rig.clock.now),
     sentinel: "sentinel.of.tests",
-    freshSeconds: 300,
+    maxTokenAgeSeconds: 300,
     now: () => rig.clock.now,
     clock: () => rig.clock.now,
     onEvent: (event) => events.push(event),

@@ -594,7 +594,7 @@ describe("W10.29 a connect", () => {
     const stranger = createAuthority(rig.parts);
     expect(await failure(stranger.recordConnect(checked, late))).toMatchObject({ code: ErrorCode.Conflict });
     await rig.authority.recordConnect(checked, { ...late, userKey: `U${"C".repeat(55)}` });
-    expect(await rig.authority.recheck(checked.stamp)).toMatchObject({ ok: false });
+    expect(await rig.authority.recheck(checked.snapshot)).toMatchObject({ ok: false });
     expect(rig.ledger.row("acl", `${OWNER}.${actor}.${uid}`)).toMatchObject({ allowSubscribe: [] });
   });
 

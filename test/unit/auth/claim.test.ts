@@ -66,7 +66,7 @@ const holding = (done: string[], ended: Promise<unknown> = new Promise(() => und
   ledger: tuple(9),
   records: tuple(10),
   begin: ({ value }) => void done.push(`begun ${value.state}`),
-  freshMs: HOUR,
+  renewInMs: HOUR,
   ended,
   close: () => Promise.resolve(void done.push("closed")),
 });
@@ -258,7 +258,7 @@ describe("losing the claim", () => {
     const done: string[] = [];
     let opened = 0;
     const rig = claimOn(ledger, {
-      openConnections: () => Promise.resolve({ ...holding(done), freshMs: (opened += 1) === 1 ? 5 : HOUR }),
+      openConnections: () => Promise.resolve({ ...holding(done), renewInMs: (opened += 1) === 1 ? 5 : HOUR }),
       retryMs: HOUR,
     });
     await eventually(

@@ -46,7 +46,7 @@ test("W131L.12 counts scanned and removed rows, service rows separately, and rep
   const { onPrune } = ofSpace("main");
   onPrune({ kind: "batch", seen: 256, pruned: 200 });
   onPrune({ kind: "batch", seen: 10, pruned: 1 });
-  onPrune({ kind: "walked", service: 3, oldestExpiredSeconds: 75 });
+  onPrune({ kind: "scan-finished", service: 3, oldestExpiredSeconds: 75 });
   const text = await metrics.text();
   expect(text).toContain('cotal_auth_evidence_seen_total{space="main"} 266');
   expect(text).toContain('cotal_auth_evidence_pruned_total{space="main"} 201');

@@ -4,7 +4,7 @@ import { createRemotePlane } from "../../../services/auth/plane/forwarding.ts";
 import { assertJetStreamMembers } from "../../../services/auth/plane/liveness.ts";
 import { noPlane } from "../../../services/auth/plane/dependencies.ts";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { noRespondersError } from "../../../shared/client/rpc/rail-errors.ts";
+import { noRespondersError } from "../../../shared/client/rpc/call-errors.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";

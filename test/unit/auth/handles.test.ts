@@ -10,7 +10,7 @@ import { type Principal, dotForm } from "../../../shared/protocol/base/principal
 import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
 import type { Anchor } from "../../../shared/protocol/signed/anchors.ts";
 import type { IssueArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { widening } from "../../../shared/protocol/signed/handle-rights.ts";
+import { excessOverParent } from "../../../shared/protocol/signed/handle-rights.ts";
 import {
   type Handle,
   type HandleCommand,
@@ -161,7 +161,7 @@ test("W136H.05 an attenuation is accepted exactly if it allows no new request", 
   let accepted = 0;
   fc.assert(
     fc.property(grants, grants, (outer, inner) => {
-      const isAccepted = widening({ ...root, grants: outer }, { ...root, grants: inner }) === undefined;
+      const isAccepted = excessOverParent({ ...root, grants: outer }, { ...root, grants: inner }) === undefined;
       accepted += Number(isAccepted);
       return isAccepted === requestsOf(inner).every((request) => requestsOf(outer).includes(request));
     }),

@@ -145,7 +145,7 @@ describe("W131L.07 no credential under a frozen or a retired gate", () => {
           const filed = await ended(
             authority.recordConnect(checked, { userKey, connId: `${uid}_${"n".repeat(26)}`, iat: 1, exp: 2 }),
           );
-          const again = filed.ok && (await authority.recheck(checked.stamp)).ok;
+          const again = filed.ok && (await authority.recheck(checked.snapshot)).ok;
           expect(began && again).toBe(false);
           return again;
         };
@@ -189,7 +189,7 @@ describe("W9.18 the read list is never wider than the row", () => {
             const filed = await ended(
               authority.recordConnect(checked, { userKey, connId: `${uid}_${"n".repeat(26)}`, iat: 1, exp: 2 }),
             );
-            if (filed.ok && (await authority.recheck(checked.stamp)).ok) released = [...released, checked];
+            if (filed.ok && (await authority.recheck(checked.snapshot)).ok) released = [...released, checked];
           };
           await scheduler.waitFor(
             Promise.all([

@@ -213,7 +213,7 @@ describe("W10.07 a connect is decided by the live ledger", () => {
     const { authority, act } = await enrolled();
     const checked = yes(await authority.check(act));
     expect(checked).toMatchObject({ actor: { ...alice }, rootExpires: SECONDS + ROOT_LIFE_SECONDS });
-    expect(await authority.recheck(checked.stamp)).toEqual({ ok: true });
+    expect(await authority.recheck(checked.snapshot)).toEqual({ ok: true });
   });
 
   type Made = Awaited<ReturnType<typeof enrolled>>;
@@ -314,22 +314,22 @@ describe("W10.07 a connect is decided by the live ledger", () => {
     expect(await made.authority.check(made.act)).toMatchObject({ ok: false, code });
     // The head changes only after the gate, which is in the stream that the recheck reads.
     const seen = why.includes("head") || why === "the root was superseded" ? { ok: true } : { ok: false, code };
-    expect(await made.authority.recheck(checked.stamp)).toMatchObject(seen);
+    expect(await made.authority.recheck(checked.snapshot)).toMatchObject(seen);
     expect(made.ledger.writes.length).toBe(before);
   });
 
   test.each([1, 2, 3, 4])("W131L.11 the recheck detects a retirement from its first write (write %i)", async (at) => {
     const made = await enrolled();
-    const { stamp } = yes(await made.authority.check(made.act));
+    const { snapshot } = yes(await made.authority.check(made.act));
     const dying = made.ledger.store({ at, when: "after" });
     const ending = createAuthority(memoryPlaneDeps(dying));
     await ending.revoke(alice).catch(() => undefined);
-    expect(await made.authority.recheck(stamp)).toMatchObject({ ok: false });
+    expect(await made.authority.recheck(snapshot)).toMatchObject({ ok: false });
   });
 
   test("W131L.11 the recheck reads each unchanged row once and nothing else", async () => {
     const made = await enrolled();
-    const { stamp } = yes(await made.authority.check(made.act));
+    const { snapshot } = yes(await made.authority.check(made.act));
     const store = made.ledger.store();
     const read: string[] = [];
     const watched = {
@@ -339,7 +339,7 @@ describe("W10.07 a connect is decided by the live ledger", () => {
         store.read(bucket, key)
       ),
     };
-    expect(await createAuthority(memoryPlaneDeps(watched)).recheck(stamp)).toEqual({ ok: true });
+    expect(await createAuthority(memoryPlaneDeps(watched)).recheck(snapshot)).toEqual({ ok: true });
     const uid = uidOf(made);
     const rows = [`actor.${OWNER}.alice`, cred(made), `gate.${uid}`].map((key) => `auth ${key}`);
     expect(read.toSorted()).toEqual(rows.toSorted());
@@ -347,9 +347,9 @@ describe("W10.07 a connect is decided by the live ledger", () => {
 
   test("W131L.11 accepts a row rewritten with the same content", async () => {
     const made = await enrolled();
-    const { stamp } = yes(await made.authority.check(made.act));
+    const { snapshot } = yes(await made.authority.check(made.act));
     change(made, "auth", `gate.${uidOf(made)}`, {});
-    expect(await made.authority.recheck(stamp)).toEqual({ ok: true });
+    expect(await made.authority.recheck(snapshot)).toEqual({ ok: true });
   });
 
   test.each([
@@ -374,9 +374,9 @@ describe("W10.07 a connect is decided by the live ledger", () => {
 
   test("rejects a grant that changed between check and recheck", async () => {
     const { authority, act } = await enrolled();
-    const { stamp } = yes(await authority.check(act));
+    const { snapshot } = yes(await authority.check(act));
     await authority.narrow(alice, { allowSubscribe: ["general"] });
-    expect(await authority.recheck(stamp)).toMatchObject({ ok: false, code: ErrorCode.Conflict });
+    expect(await authority.recheck(snapshot)).toMatchObject({ ok: false, code: ErrorCode.Conflict });
   });
 });
 

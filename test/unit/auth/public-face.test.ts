@@ -257,18 +257,20 @@ describe("TLS", () => {
     expect(await fingerprintAt(portOf(faces))).toBe(first.fingerprint);
     // A partial renewal: the certificate arrives before its key.
     writeFileSync(files.cert, second.cert);
-    await expect.poll(() => faces.tlsEvents.map(({ kind }) => kind), { timeout: 10_000 }).toEqual(["ends", "kept"]);
+    await expect
+      .poll(() => faces.tlsEvents.map(({ kind }) => kind), { timeout: 10_000 })
+      .toEqual(["expiry", "reload-failed"]);
     expect(await fingerprintAt(portOf(faces))).toBe(first.fingerprint);
     writeFileSync(files.key, second.key);
     await expect.poll(() => fingerprintAt(portOf(faces)), { timeout: 10_000 }).toBe(second.fingerprint);
     rmSync(files.key);
-    await expect.poll(() => faces.tlsEvents.at(-1)?.kind, { timeout: 10_000 }).toBe("kept");
+    await expect.poll(() => faces.tlsEvents.at(-1)?.kind, { timeout: 10_000 }).toBe("reload-failed");
     expect(await fingerprintAt(portOf(faces))).toBe(second.fingerprint);
     filesOf(third, "renewed");
     await expect.poll(() => fingerprintAt(portOf(faces)), { timeout: 10_000 }).toBe(third.fingerprint);
     // Each loaded certificate reports its expiry.
-    expect(faces.tlsEvents.filter(({ kind }) => kind === "ends")).toEqual(
-      [first, second, third].map(({ cert }) => ({ kind: "ends", at: Date.parse(new X509Certificate(cert).validTo) })),
+    expect(faces.tlsEvents.filter(({ kind }) => kind === "expiry")).toEqual(
+      [first, second, third].map(({ cert }) => ({ kind: "expiry", at: Date.parse(new X509Certificate(cert).validTo) })),
     );
     expect(JSON.stringify(faces.tlsEvents)).not.toContain("PRIVATE");
   });

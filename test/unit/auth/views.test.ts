@@ -380,8 +380,8 @@ describe("W10.33 a managed agent, by its secret", () => {
     const ask = rig.askWith({
       authority: {
         ...rig.authority,
-        proveAgent: async (p, secret) => {
-          await rig.authority.proveAgent(p, secret);
+        verifyAgentSecret: async (p, secret) => {
+          await rig.authority.verifyAgentSecret(p, secret);
           await rig.grant("robot", { kind: "managed", secretDigest });
         },
       },

@@ -306,7 +306,7 @@ describe("an ID token", () => {
   const key = newSigningJwk("k");
   const { kty, n, e, kid } = key;
   const keys = createLocalJWKSet({ keys: [{ kty: "RSA", n: n ?? "", e: e ?? "", kid, use: "sig" }] });
-  const where = { at: { issuer: "https://idp.example", clientId: CLIENT }, host: "idp.example" };
+  const where = { options: { issuer: "https://idp.example", clientId: CLIENT }, host: "idp.example" };
   const now = Math.floor(Date.now() / 1000);
   const right = { iss: "https://idp.example", aud: CLIENT, sub: "alice", iat: now, exp: now + 60, nonce: "n" };
   const signed = async (claims: object, alg = "RS256"): Promise<string> =>

@@ -9,7 +9,7 @@ test("a stored submission is not repeated under a new id when its decision canno
   const nc = { request, closed, subscribe: () => undefined, isClosed: () => false, isDraining: () => false };
   const ask = () => Promise.reject(notExecuted("contract-mismatch", "the delivery service has another version"));
   const caller = { principal: { owner: "local", actor: "alice" }, uid: "a".repeat(26) };
-  const options = { nc, rail: { space: "main", ask }, caller, name: "alice" } as unknown as GoalsOptions;
+  const options = { nc, transport: { space: "main", ask }, caller, name: "alice" } as unknown as GoalsOptions;
 
   // Any built-in command will do, because it needs no contract lookup.
   const submitted = createSessionGoals(options, ask).submit("delivery", "recipients", {});

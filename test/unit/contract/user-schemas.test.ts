@@ -137,9 +137,9 @@ describe("values that JSON would change", () => {
   test("any value that is not refused arrives unchanged", () => {
     const kinds = { withSet: true, withMap: true, withDate: true, withBoxedValues: true, withSparseArray: true };
     const anything = fc.anything({ ...kinds, values: [fc.constantFrom<unknown>(1, "a", null, undefined, Number.NaN)] });
-    const sendable = anything.filter((value) => jsonLoss(value, "args") === undefined);
+    const toSentError = anything.filter((value) => jsonLoss(value, "args") === undefined);
     fc.assert(
-      fc.property(sendable, (value) => {
+      fc.property(toSentError, (value) => {
         expect(overWire(value)).toEqual(value);
       }),
     );

@@ -8,7 +8,7 @@ import { childEnv } from "../../../launcher/child-env.ts";
 import { planeStatus, stopPlane } from "../../../launcher/control.ts";
 import { isLocked, takeLock } from "../../../launcher/lock.ts";
 import { lastLines, openLogFile } from "../../../launcher/log-file.ts";
-import { type PlaneRecord, livePlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
+import { type PlaneRecord, runningPlane, readPlane, writePlane } from "../../../launcher/plane-record.ts";
 import { daemonEnv, userDaemonSettings } from "../../../launcher/plane-settings.ts";
 import {
   terminateProcess,
@@ -105,9 +105,9 @@ describe("the run record", () => {
   test("does not count as running if its launcher is gone", async () => {
     const { identity } = await sleeper();
     writePlane(state, record({ launcher: identity }));
-    expect(livePlane(state)).toBeDefined();
+    expect(runningPlane(state)).toBeDefined();
     await terminateProcess(identity, 2000);
-    expect(livePlane(state)).toBeUndefined();
+    expect(runningPlane(state)).toBeUndefined();
     expect((await planeStatus(state)).kind).toBe("crashed");
   });
 
@@ -137,7 +137,7 @@ describe("the run record", () => {
   );
 
   test("rejects a malformed stored mode", () => {
-    writeFileSync(planePaths(state).remembered, '{"v":1,"port":"x"}');
+    writeFileSync(planePaths(state).savedSettings, '{"v":1,"port":"x"}');
     expect(refusal(() => readSavedSettings(state)).code).toBe("failed-precondition");
   });
 });

@@ -6,7 +6,7 @@ import { type ActivationRequest, activate } from "../../../shared/ledger/lifecyc
 import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
 import type { LedgerStore } from "../../../shared/ledger/store.ts";
 import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { takeEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
+import { beginNextEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
 import { CotalError } from "../../../shared/protocol/base/errors.ts";
 import { type MemoryLedger, crashLoop, memoryLedger } from "../../support/memory-ledger.ts";
 
@@ -285,7 +285,7 @@ describe("races", () => {
       fc.asyncProperty(fc.scheduler(), async (s) => {
         const ledger = memoryLedger();
         const uid = await issue(ledger.store(), "op1");
-        const runs = Array.from({ length: 4 }, () => takeEpoch(scheduled(s, ledger.store()), alice, uid));
+        const runs = Array.from({ length: 4 }, () => beginNextEpoch(scheduled(s, ledger.store()), alice, uid));
         const epochs = await s.waitFor(Promise.all(runs));
         expect(new Set(epochs)).toEqual(new Set([2, 3, 4, 5]));
       }),
@@ -339,7 +339,7 @@ describe("no credential is issued for", () => {
     await expect(recordRootCredential(ledger.store(), entry(uid))).rejects.toMatchObject({
       code: "failed-precondition",
     });
-    await expect(takeEpoch(ledger.store(), alice, uid)).rejects.toMatchObject({ code: "failed-precondition" });
+    await expect(beginNextEpoch(ledger.store(), alice, uid)).rejects.toMatchObject({ code: "failed-precondition" });
   });
 
   test("renewing under the same key only extends the expiry", async () => {

@@ -8,7 +8,7 @@ import { listFrozenGates } from "../../../services/auth/plane/operations.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import { takeEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
+import { beginNextEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
 import { admit } from "../../../shared/ledger/lifecycle/obligations.ts";
 import { SERVICE_CUSTODY, readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
 import { restoredOp, adoptRestored } from "../../../shared/ledger/lifecycle/restored.ts";
@@ -86,7 +86,7 @@ const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> =
   "a takeover": ({ store, uid }) =>
     takeOver(store, { principal: alice, uid, opId: "t", fromEpoch: 1 }, () => Promise.resolve()),
   "a takeover through the plane": (world) => plane(world).takeOver(alice, world.uid, 1),
-  "a process start": ({ store, uid }) => takeEpoch(store, alice, uid),
+  "a process start": ({ store, uid }) => beginNextEpoch(store, alice, uid),
   "a retirement": ({ store, uid }) => beginRetirement(store, alice, "r", uid),
   "a retirement through the plane": (world) => plane(world).retire(alice, world.uid),
   "a revocation": (world) => plane(world).revoke(alice),
@@ -110,7 +110,7 @@ const OPERATIONS: Readonly<Record<string, (world: World) => Promise<unknown>>> =
     return admit(store, name, alice, { ...bound, commitDigest: canonicalDigest({}) });
   },
   "registering a daemon": (world) =>
-    plane(world).enterDaemon(
+    plane(world).recordDaemonCredentials(
       { principal: { owner: SYSTEM, actor: "delivery" }, uid: world.uid },
       {
         begin: true,

@@ -69,7 +69,7 @@ describe("parsing a request", () => {
       client: { host: "10.0.0.7", id: 5, user: "U", kind: "Client", type: "nats" },
       options: { jwt: "eyJ.s.t", auth_token: "bearer", name: "me", lang: "nats.js", version: "3" },
       expires: NOW + 2,
-      sealedFor: curve,
+      encryptionKey: curve,
     });
   });
 
@@ -254,7 +254,7 @@ describe("a response", () => {
   });
 
   test("an account without a curve key answers in the clear", () => {
-    const bytes = denyResponse({ ...readGood(), sealedFor: undefined }, by, "no", NOW);
+    const bytes = denyResponse({ ...readGood(), encryptionKey: undefined }, by, "no", NOW);
     expect(responseOf(Buffer.from(bytes).toString()).nats.error).toBe("no");
   });
 

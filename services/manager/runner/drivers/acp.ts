@@ -16,7 +16,7 @@ import {
 import { pause } from "../../../../shared/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import type { RunnerContext } from "../context.ts";
-import { standingInstructions } from "../turns/prompts.ts";
+import { baseInstructions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type TurnUpdates, collectUpdates } from "./acp-updates.ts";
 import type { Child } from "./child.ts";
@@ -58,7 +58,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       outage === "auth" ? (preset.signIn ?? "list the variable with its API key in the persona's env") : undefined;
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   });
-  const standing = preset.passes?.includes("instructions") === true ? "" : `${standingInstructions(launch)}\n\n`;
+  const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n`;
   const instructions = standing + readHistory(context.dir, launch.fresh);
   // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
   const instructed = createHash("sha256")

@@ -4,7 +4,7 @@ import { deferred } from "../../../../shared/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { socketPath } from "../files.ts";
-import { standingInstructions } from "../turns/prompts.ts";
+import { baseInstructions } from "../turns/prompts.ts";
 import { type ToolHost, toolAgent } from "./tool-agent.ts";
 
 export type ToolSocket = {
@@ -39,7 +39,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
       {
         tools,
         // Agents keep these in the system prompt, so they outlast a summary of the conversation.
-        instructions: standingInstructions(launch),
+        instructions: baseInstructions(launch),
         agent: () => agent,
         watchPermissions: async (listener) => listener(permissions),
       },

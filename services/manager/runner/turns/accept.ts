@@ -2,13 +2,13 @@
 import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../../shared/protocol/base/grammar.ts";
 
-export type Accepts = (sender: string) => boolean;
+export type SenderFilter = (sender: string) => boolean;
 
 /**
  * An entry is `*` (anyone), `owner` (the actors and runs of the agent's owner), the name of one of those actors,
  * `OWNER.ACTOR`, or another owner as `OWNER.*` or as its token.
  */
-export function senderFilter(owner: string, acceptFrom: readonly string[] = ["owner"]): Accepts {
+export function senderFilter(owner: string, acceptFrom: readonly string[] = ["owner"]): SenderFilter {
   const allowed = new Set(
     acceptFrom.map((entry) => {
       if (entry === "owner") return `${owner}.*`;

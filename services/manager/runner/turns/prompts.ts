@@ -2,7 +2,7 @@
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { Launch, WorkflowTurn } from "../control/protocol.ts";
 
-export function standingInstructions({ access, persona }: Launch): string {
+export function baseInstructions({ access, persona }: Launch): string {
   const role = access.role === undefined ? "" : ` with the role ${access.role}`;
   const answering =
     persona.agent === "terminal"

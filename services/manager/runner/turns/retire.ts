@@ -15,7 +15,7 @@ const MAX_READ_MS = 3000;
 const CONNECT_MS = 5000;
 
 /** Best effort: retirement goes ahead even if a sender cannot be told. Role requests stay for other holders. */
-export async function refuseUnread(session: Session, { state, save }: Store): Promise<void> {
+export async function declineUnreadMessages(session: Session, { state, save }: Store): Promise<void> {
   const notified = new Set(state.handled);
   const sends: Promise<void>[] = [];
   const notifySender = (key: string, request: Request | undefined): void => {
@@ -47,12 +47,15 @@ export async function refuseUnread(session: Session, { state, save }: Store): Pr
 
 const ignore = (): void => undefined;
 
-/** Runs `refuseUnread` on a new session, for an agent whose runner is gone. Call it before revoking the credential. */
+/**
+ * Runs `declineUnreadMessages` on a new session, for an agent whose runner is gone. Call it before revoking the
+ * credential.
+ */
 export async function notifyRetired(dir: string): Promise<void> {
   const options = managedAgent(join(dir, AgentFile.Access));
   const session = await connect({ ...options, presence: false, signal: AbortSignal.timeout(CONNECT_MS) });
   try {
-    await refuseUnread(session, openStore(dir));
+    await declineUnreadMessages(session, openStore(dir));
   } finally {
     await session.close();
   }

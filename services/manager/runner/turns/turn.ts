@@ -11,7 +11,7 @@ import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/protoco
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
-import type { Accepts } from "./accept.ts";
+import type { SenderFilter } from "./accept.ts";
 import { countTurn } from "./limits.ts";
 import type { Permissions } from "./permissions.ts";
 import { Heading } from "./prompts.ts";
@@ -24,7 +24,7 @@ export type TurnContext = RunnerContext & {
   readonly session: Session;
   readonly store: Store;
   readonly queue: InputQueue;
-  readonly accepts: Accepts;
+  readonly accepts: SenderFilter;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
   /** Questions that are being sent. A quick reply can arrive before its question is recorded, so intake waits. */

@@ -1,13 +1,13 @@
 /**
- * Applies inputs to a service's state and commits the result, for the service's processing loop (its owner). The
- * `Active` record holds the position in the input log and one slot for each pending operation.
+ * Applies inputs to a service's state and commits the result, for the service's processor. The `Active` record holds
+ * the position in the input log and one slot for each pending operation.
  *
  * An atomic batch costs the broker many times more than one message, so most commits are one message: the `Active`
  * record, with the changed operations and rejections inside it. Those that are final are then copied to their own keys.
  *
  * Invariants
- * 1. `Active` is written by compare-and-set, so an owner that missed another's commit cannot commit. For the same
- *    reason, an owner's cached records are correct whenever its commit succeeds.
+ * 1. `Active` is written by compare-and-set, so a processor that missed another's commit cannot commit. For the same
+ *    reason, a processor's cached records are correct whenever its commit succeeds.
  * 2. A record leaves `Active` only after it is stored under its key. Copies are creates, so a late one is harmless.
  * 3. Administrative commands replace records, which a create cannot do. Their commits are atomic batches.
  * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.

@@ -1,37 +1,36 @@
 /**
- * Runs the owner (the loop that processes inputs) of each service whose lease this process can take. The lease only
- * avoids duplicate work; commits are fenced in `state.ts`. A service that fails is retried at the next scan and does
- * not affect the others.
+ * Runs the processor of each service whose lease this process can take. The lease only avoids duplicate work; commits
+ * are fenced in `state.ts`. A service that fails is retried at the next scan and does not affect the others.
  */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { waitAtMost } from "../../../shared/async/wait.ts";
 import { type LeaseHolder, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { keepRenewed } from "../../../shared/broker/leases/renew.ts";
-import { type OwnerOptions, runOwner } from "./owner.ts";
+import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
+import { type ProcessorOptions, runProcessor } from "./processor.ts";
 
 const SCAN_MS = pollInterval(2000);
 /** How long `stop` waits for an unreachable broker. */
 const STOP_MS = 2000;
 
-export type Owners = {
-  /** Tries to become this service's owner now, instead of at the next scan. */
+export type Processors = {
+  /** Tries to become this service's processor now, instead of at the next scan. */
   readonly claim: (name: string) => void;
   readonly stop: () => Promise<void>;
 };
 
-export function startOwners(options: OwnerOptions, holder: LeaseHolder): Owners {
+export function startProcessors(options: ProcessorOptions, holder: LeaseHolder): Processors {
   const running = new Map<string, { readonly stopping: AbortController; readonly done: Promise<unknown> }>();
   let isStopped = false;
   const claim = (name: string): void => {
     if (isStopped || running.has(name)) return;
     const stopping = new AbortController();
     const done = ownService(options, holder, name, stopping)
-      .catch((error: unknown) => options.telemetry.ownerFailed(error, name))
+      .catch((error: unknown) => options.telemetry.processorFailed(error, name))
       .finally(() => running.delete(name));
     running.set(name, { stopping, done });
   };
   const scan = (): void => {
-    options.store.serviceNames().then((names) => names.forEach(claim), options.telemetry.ownerFailed);
+    options.store.serviceNames().then((names) => names.forEach(claim), options.telemetry.processorFailed);
   };
   const timer = setInterval(scan, SCAN_MS);
   scan();
@@ -47,7 +46,7 @@ export function startOwners(options: OwnerOptions, holder: LeaseHolder): Owners 
 }
 
 async function ownService(
-  options: OwnerOptions,
+  options: ProcessorOptions,
   holder: LeaseHolder,
   name: string,
   stopping: AbortController,
@@ -57,9 +56,9 @@ async function ownService(
   if (configuration === undefined) return;
   const lease = await takeLease(nc, { space, service: "serving", duty: "owner", n: configuration.service }, holder);
   if (lease.kind !== "held") return;
-  const renewing = keepRenewed(lease.hold, stopping.signal).then(() => stopping.abort());
+  const renewing = renewUntilLost(lease.hold, stopping.signal).then(() => stopping.abort());
   try {
-    await runOwner(options, configuration, stopping.signal);
+    await runProcessor(options, configuration, stopping.signal);
   } finally {
     stopping.abort();
     await renewing;

@@ -37,12 +37,12 @@ import {
   noRespondersError,
   callTimeoutError,
   tooManyPending,
-} from "./rail-errors.ts";
+} from "./call-errors.ts";
 import { waitForDenials } from "../session/flush.ts";
-import { type RailRequest, checkDeadline, encodeRequest } from "./request.ts";
+import { type TransportRequest, checkDeadline, encodeRequest } from "./request.ts";
 import { statusOf } from "../headers.ts";
 
-export type RailOptions = {
+export type TransportOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
   readonly caller: Caller;
@@ -59,7 +59,7 @@ const MAX_PENDING = 1024;
 /** Number of instances whose latest epoch is remembered. */
 const MAX_EPOCHS = 1024;
 
-export type RailResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
+export type TransportResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
 
 export type GatherHandlers = {
   /** Receives each reply, not yet validated. */
@@ -68,15 +68,15 @@ export type GatherHandlers = {
   readonly onEnd: (error: CotalError) => void;
 };
 
-export type Rail = {
+export type RequestTransport = {
   readonly space: string;
   /** Sends a request and waits for one reply. */
-  readonly ask: (request: RailRequest, deadlineMs: number) => Promise<RailResponse>;
+  readonly ask: (request: TransportRequest, deadlineMs: number) => Promise<TransportResponse>;
   /** Publishes without expecting a reply. Flushes, so that a broker rejection is reported. */
-  readonly cast: (request: RailRequest, deadlineMs: number, onNoResponders?: () => void) => Promise<void>;
+  readonly cast: (request: TransportRequest, deadlineMs: number, onNoResponders?: () => void) => Promise<void>;
   /** Publishes and passes on every reply until `stop` is called. */
   readonly gather: (
-    request: RailRequest,
+    request: TransportRequest,
     deadlineMs: number,
     handlers: GatherHandlers,
   ) => { readonly stop: () => void; readonly awaited: AwaitedCall };
@@ -89,7 +89,7 @@ type RequestHandlers = {
 };
 type PendingRequest = { readonly handlers: RequestHandlers; readonly subjects: CallSubjects; readonly label: string };
 
-export function createRail(options: RailOptions): Rail {
+export function createTransport(options: TransportOptions): RequestTransport {
   const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
   enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
@@ -131,7 +131,7 @@ export function createRail(options: RailOptions): Rail {
 
   /** Subscribes to the reply subject, then publishes. The caller must call `close` on the result. */
   const send = (
-    request: RailRequest,
+    request: TransportRequest,
     replyExpected: boolean,
     deadlineMs: number | undefined,
     handlers: RequestHandlers,
@@ -176,7 +176,7 @@ export function createRail(options: RailOptions): Rail {
   };
 
   /** Rejects a reply from an older epoch than the latest seen for its instance. */
-  const requireCurrentEpoch = (endpoint: string, response: RailResponse): RailResponse => {
+  const requireCurrentEpoch = (endpoint: string, response: TransportResponse): TransportResponse => {
     const { instanceId, epoch } = response.by;
     if (lastAccepted?.instanceId === instanceId && lastAccepted.epoch === epoch && lastAccepted.endpoint === endpoint)
       return response;

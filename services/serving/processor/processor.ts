@@ -1,32 +1,32 @@
 /**
- * A service's owner is the one loop that changes its state; it is unrelated to an actor's owner. It processes the
- * service's log of inputs (commands, replies and timeouts) in order, with one commit for those that arrive together.
+ * A service's processor is the one loop that changes its state. It processes the service's log of inputs (commands,
+ * replies and timeouts) in order, with one commit for those that arrive together.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "../../../shared/client/rpc/caller.ts";
 import type { Input } from "../../../shared/protocol/serving/inputs.ts";
 import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/protocol/serving/records.ts";
 import type { ServingStore } from "../store.ts";
-import type { OwnerTelemetry } from "../telemetry.ts";
+import type { ProcessorTelemetry } from "../telemetry.ts";
 import { feedInputs } from "./feed.ts";
 import { observeDeadlines } from "./observer.ts";
 import { createOutbox } from "./outbox.ts";
 import { ServiceState } from "./state.ts";
 
-export type OwnerOptions = {
+export type ProcessorOptions = {
   readonly store: ServingStore;
   /** Calls an application. */
   readonly call: Call;
-  readonly telemetry: OwnerTelemetry;
+  readonly telemetry: ProcessorTelemetry;
   /** How often the observer checks deadlines. */
   readonly observeMs?: number;
-  /** How long after a deadline the owner ends the wait itself, if the observer has not. */
+  /** How long after a deadline the processor ends the wait itself, if the observer has not. */
   readonly graceMs?: number;
 };
 
-/** Runs until `signal` aborts. Throws if a read or write fails, or if another owner has committed. */
-export async function runOwner(
-  options: OwnerOptions,
+/** Runs until `signal` aborts. Throws if a read or write fails, or if another processor has committed. */
+export async function runProcessor(
+  options: ProcessorOptions,
   configuration: Configuration,
   signal: AbortSignal,
 ): Promise<void> {
@@ -47,7 +47,7 @@ export async function runOwner(
     while (!signal.aborted) {
       await state.ready();
       const { inputs, isCaughtUp } = await queue.take();
-      // Force timeouts only when caught up, so that a stored reply wins however long the owner was down.
+      // Force timeouts only when caught up, so that a stored reply wins however long the processor was down.
       const overdueAt = isCaughtUp ? Date.now() - graceMs : 0;
       if (inputs.length === 0 && state.active.slots.every(({ deadline }) => deadline >= overdueAt)) continue;
       const rejections = await state.commit(inputs, overdueAt);
