@@ -21,6 +21,8 @@ let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
   sessions = sessionsOf(space);
+  // Each sender makes about as many posts to a channel as the default limit retains.
+  await space.call("limits-set", { store: "chat", maxPerSubject: 1_000_000 });
 }, 60_000);
 afterAll(async () => {
   await sessions.closeAll();
