@@ -7,7 +7,7 @@ import {
   toCotalError,
 } from "../shared/protocol/base/errors.ts";
 
-/** `Refused` is any error without a code of its own. `Findings`: the command found problems or unfinished work. */
+/** `Refused`: any error that has no other exit code. `Findings`: the command found problems or unfinished work. */
 export const Exit = { Done: 0, Refused: 1, Usage: 2, Unreachable: 3, TimedOut: 4, Findings: 5 } as const;
 export type Exit = (typeof Exit)[keyof typeof Exit];
 

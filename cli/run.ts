@@ -23,7 +23,7 @@ Run cotal COMMAND --help for a command's options.`;
  * on standard output.
  */
 export async function run(args: readonly string[]): Promise<Exit> {
-  // After `--`, the word is message text.
+  // After `--`, `--json` is message text and not an option.
   const json = args.slice(0, args.includes("--") ? args.indexOf("--") : undefined).includes("--json");
   const program = createProgram(json);
   try {

@@ -15,7 +15,10 @@ export function compileCache(): string {
 
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
-/** Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI, except the lifetime limit and flood settings. */
+/**
+ * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, and the
+ * settings for clients that send too many requests.
+ */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
   FLOOD_SETTING.test(name) ||

@@ -1,4 +1,7 @@
-/** Runs a daemon as a child process. It reports its health port and readiness over IPC, and exits with the launcher. */
+/**
+ * Runs a daemon as a child process. The daemon reports its health port and readiness over IPC, and exits when the
+ * launcher does.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { parseJson } from "../shared/protocol/base/json.ts";
 import type { DaemonName } from "../shared/trust/daemons.ts";
@@ -21,8 +24,8 @@ export type DaemonProcessOptions = {
   /** Called during a slow start, whenever the first failing health check changes. */
   readonly waiting: (why: string) => void;
   /**
-   * Decides during a slow start whether these failing checks can be ignored. A daemon may serve several spaces, and a
-   * broken one must not block the others.
+   * Decides during a slow start whether the daemon counts as ready despite these failing checks. A daemon may serve
+   * several spaces, and a broken space must not block the others.
    */
   readonly canIgnore: (failing: readonly HealthCheck[]) => boolean;
 };

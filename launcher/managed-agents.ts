@@ -18,6 +18,7 @@ export function userManagerSettings(): Record<string, string> {
   return Object.fromEntries(USER_SETTINGS.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])));
 }
 
+/** `state` is the state directory. The manager replaces `{space}` in these paths with each space's name. */
 export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
   return {
     COTAL_MANAGER_DATA: planePaths(state).managed("{space}"),

@@ -25,6 +25,7 @@ export const PlaneRecord = z.looseObject({
   v: z.literal(1),
   phase: z.enum(["starting", "ready", "stopping"]),
   launcher: ProcessIdentity,
+  /** The broker's URL. */
   server: z.string(),
   port: z.number().int(),
   auth: AuthMode,

@@ -36,7 +36,7 @@ export function resolvePlaneSettings(
   return { port: requested.port ?? saved?.port ?? DEFAULT_PORT, auth, spaces };
 }
 
-/** Infers the auth mode from the spaces when the saved settings are missing. Only `user` mode allows a mix. */
+/** Infers the auth mode from the spaces when the saved settings are missing. One `user` space makes it `user`. */
 function inferAuthMode(state: string): AuthMode | undefined {
   const modes = knownSpaces(state).map((space) => storedAuthMode(state, space));
   return modes.includes("user") ? "user" : modes.find((mode) => mode !== undefined);
@@ -44,7 +44,10 @@ function inferAuthMode(state: string): AuthMode | undefined {
 
 const CONFIGURABLE_DAEMONS: readonly DaemonName[] = ["delivery", "workflow", "serving"];
 
-/** Returns the user's `COTAL_<DAEMON>_*` variables, except `…_KEYS`, for one daemon or all configurable ones. */
+/**
+ * Returns the user's `COTAL_<DAEMON>_*` variables for one daemon or all configurable ones. `…_KEYS`, the daemon's key
+ * folder, is left out because the launcher sets it.
+ */
 export function userDaemonSettings(only?: DaemonName): Record<string, string> {
   const daemons = CONFIGURABLE_DAEMONS.filter((daemon) => only === undefined || daemon === only);
   const names = Object.keys(process.env).filter((name) =>
@@ -78,6 +81,7 @@ export function daemonEnv(
     ...env,
     COTAL_AUTH_FACE_FILE: planePaths(state).face("{space}"),
     COTAL_AUTH_DEV_ISSUER: "true",
+    // Signing in creates the actor, so it needs no grant beforehand.
     COTAL_AUTH_POLICY: "auto",
   };
 }

@@ -151,6 +151,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
   const isNew = storedAuthMode(state, space) === undefined;
   const spaceOptions = { state, space, server, ...(isNew ? { auth } : {}) };
   const spaceCreated = isOpen ? undefined : runTrust(TrustCommand.Space, spaceOptions, signal);
+  // A failure is thrown when the promise is awaited below.
   spaceCreated?.catch(() => undefined);
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
     startChild(BROKER, () => launchBroker(brokerOptions(state, binary, port))),
@@ -207,7 +208,7 @@ function brokerOptions(state: string, binary: BrokerBinary, port: number): Param
   };
 }
 
-/** Takes the space `<s>` from the check's name: `loop:space:<s>`, `connection:<s>.*`, `claim:<s>`, `plane:<s>`. */
+/** Takes the space `<s>` from a health check's name: `loop:space:<s>`, `connection:<s>.*`, `claim:<s>`, `plane:<s>`. */
 function belongsToOtherSpace(check: string, space: string): boolean {
   const checkedSpace = /^(?:loop:space:|connection:|claim:|plane:)([^.]+)/.exec(check)?.[1];
   return checkedSpace !== undefined && checkedSpace !== space;

@@ -4,8 +4,9 @@
  * - `broker/`: the broker's configuration, accounts and store
  * - `trust/`, `spaces/`: keys and credentials (shared/trust/folder.ts)
  * - `plane.json`: the saved port and auth mode
- * - `run/`: the plane record, and the token exchange files, which are secret and have mode 0600
- * - `logs/`: one size-limited log per child
+ * - `run/`: a second `plane.json`, which lists the running broker and daemons (`plane-record.ts`), and the token
+ *   exchange files, which are secret and have mode 0600
+ * - `logs/`: one size-limited log per child process of the launcher
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
 import { homedir } from "node:os";
@@ -119,7 +120,7 @@ export const SavedPlaneSettings = z.looseObject({
   v: z.literal(1),
   port: z.number().int().min(1).max(65_535),
   auth: AuthMode,
-  /** The spaces of an open broker, which are recorded nowhere else. */
+  /** The spaces of a broker in auth mode `open`. They are recorded nowhere else. */
   spaces: z.array(z.string().regex(SPACE_TOKEN)).optional(),
 });
 export type SavedPlaneSettings = z.infer<typeof SavedPlaneSettings>;

@@ -29,7 +29,7 @@ export function inTeamFolder(persona: Persona, file: string): Persona {
   return { ...persona, cwd: resolve(realpathSync(dirname(file)), persona.cwd ?? ".") };
 }
 
-/** Throws `already-exists` if an agent outside the team has one of the names. */
+/** `team` is the team's label. Throws `already-exists` if an agent outside the team has one of the names. */
 export function planTeam(team: string, personas: readonly Persona[], agents: readonly AgentInfo[]): TeamChange[] {
   const wanted = personas.map((persona): TeamChange => {
     const name = defaultAgentName(persona.name);

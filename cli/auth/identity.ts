@@ -3,7 +3,8 @@
  * name in an open space.
  *
  * Invariants
- * 1. `--as` mints a credential on first use and renews it before expiry, using the operator's credential.
+ * 1. In a static space, `--as` mints a credential on first use and renews it before expiry, using the operator's
+ *    credential.
  * 2. In an open space the lifecycle UID is generated once and stored, so that the inbox outlives the command.
  */
 import { existsSync, readFileSync } from "node:fs";
@@ -34,6 +35,7 @@ export async function namedCredentials(
   }
   if (options.creds !== undefined) return { kind: "static", file: options.creds };
   if (options.as === undefined) return undefined;
+  // This only validates the actor name. The owner is a placeholder.
   const actor = argument(() => principal(OPEN_OWNER, options.as ?? "")).actor;
   if (isUserSpace(target)) return userCredentials(target, actor, view);
   if (isOpenSpace(target)) return openCredentials(target, actor);

@@ -23,6 +23,7 @@ export const Login = z.discriminatedUnion("kind", [
     v: z.literal(1),
     kind: z.literal("token"),
     idToken: z.string(),
+    /** The file that the token came from. It is read again on use, in case it holds a newer token. */
     tokenFile: z.string().optional(),
     exchange,
   }),

@@ -49,6 +49,7 @@ export async function withLoginLock<T>(location: LoginLocation, run: () => Promi
 function tryLock(location: LoginLocation, folder: string): string | undefined {
   if (hasOtherLiveLock(folder)) return undefined;
   const lockFile = join(folder, `login.lock.${randomBytes(8).toString("hex")}`);
+  // Without this second lock, another command could delete the write's temporary file as a leftover.
   withCredentialLock(location, () => writePrivate(lockFile, JSON.stringify(ownIdentity())));
   if (!hasOtherLiveLock(folder, lockFile)) return lockFile;
   rmSync(lockFile, { force: true });

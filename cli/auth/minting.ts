@@ -21,7 +21,7 @@ import { agentsFolder, withCredentialLock, pendingFolder } from "./stored-creden
 import type { CommandClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 
-/** Owner label for credentials minted by `--as`. It stands for the user of this state directory. */
+/** The owner of credentials that the CLI mints on first use of `--as ACTOR`: the user of this state directory. */
 export const LOCAL_OWNER = "here";
 /** The channels that `cotal mint` grants by default. */
 export const DEFAULT_CHANNELS: readonly string[] = ["general"];

@@ -276,6 +276,7 @@ async function signedInOwner(target: Target): Promise<string> {
 
 function parsePermissions(out: Output, { subscribe, publish, role, capability }: PermissionOptions) {
   const patterns = (list: readonly string[]): string[] => list.map((name) => patternArgument(out, name));
+  // Building the consumer's name validates the role. An empty `--role` removes the role, and is returned as `null`.
   if (role !== undefined && role !== "") argument(() => roleDurable(role));
   return {
     ...(subscribe === undefined ? {} : { allowSubscribe: patterns(subscribe) }),

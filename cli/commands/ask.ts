@@ -23,6 +23,7 @@ async function ask(
   role = "",
   ...words: string[]
 ): Promise<void> {
+  // Only validates the role's name, so that an invalid one is a usage error.
   argument(() => roleDurable(role));
   const text = await textArgument(words);
   const target = getTarget();

@@ -42,7 +42,8 @@ async function backup({ out, target: getTarget }: Invocation<object>, name = "",
   beginFolder(folder);
   let manifest: Manifest;
   try {
-    // The trust program copies the owner secret to the folder, and returns the path of a single-use credentials file.
+    // The trust program copies the secret from which owner tokens are derived to the folder, and returns the path of a
+    // single-use credentials file.
     const { creds } = TrustResult.parse(
       await runTrust(TrustCommand.Backup, { state: target.state, space: target.space, folder }),
     );

@@ -34,6 +34,7 @@ async function channels({ options, out, target: getTarget }: Invocation<object>)
   const sorted = registered.toSorted((a, b) => (a.channel < b.channel ? -1 : 1));
   const known = new Set(sorted.map(({ channel }) => channel));
   const unregistered = (joined ?? []).filter((pattern) => !known.has(pattern));
+  // `"auth"` means that the space is not open. In an open space, `joined` is undefined.
   const reach = (channel: string): Reach | undefined =>
     joined === undefined ? undefined : reachOf(channel, joined, "auth");
   if (out.json) {

@@ -23,6 +23,7 @@ import { isWaiting, readAsOperator } from "./pending.ts";
 
 type Options = { readonly port?: number; readonly url?: string; readonly browser: boolean };
 
+/** Maximum number of members with waiting messages in the operator's report. */
 const MAX_BACKLOGS = 500;
 
 export function registerConsole(program: Command): void {

@@ -38,6 +38,7 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
   await withClient(target, credentials, async (client) => {
     const agent = await resolveAgent(target, client, who);
     const operation = await client.ask(ProvisionerCommand.Deprovision, agent, DeprovisionAnswer);
+    // `users` are the NATS user keys of the agent and of the endpoint instances that it hosts.
     const { principal, uid, opId, users } = operation;
     out.note(`Revoked ${principal} in the ledger.`);
     if (users.length > 0) {
@@ -75,7 +76,7 @@ async function complete(target: Target, client: CommandClient, principal: string
     return;
   }
   const { state, space, server } = target;
-  // Running `space` again on an existing space replaces the operator's revoked credential.
+  // Running the trust program's `space` command on an existing space replaces the operator's revoked credential.
   await runTrust(TrustCommand.Space, { state, space, server });
   await withClient(target, operatorCredentials(target), (newConnection) =>
     newConnection.ask(ProvisionerCommand.DeprovisionComplete, args, Done),

@@ -134,7 +134,10 @@ async function follow(out: Output, goal: Goal): Promise<Exit> {
   return hasSucceeded ? Exit.Done : Exit.Refused;
 }
 
-/** Says what a goal is waiting for, if anything. An action has a `goalId`, and a pool item has only an `attempt`. */
+/**
+ * Says what a goal is waiting for, if anything. An action has a `goalId`, and a pool item has only an `attempt`.
+ * `decidedAt` is when the submission was accepted or rejected.
+ */
 function waitingText({
   id,
   endpoint,

@@ -101,12 +101,14 @@ async function start({ options, out, target: getTarget }: Invocation<StartOption
   const { name = /[\w-]{1,64}/.exec(hostname())?.[0] ?? "manager", capacity, registerAt } = options;
   const url = exchangeUrl(loginOf(target));
   const data = planePaths(state).remoteManager(space, name);
+  // Holds the ID from which the auth service derives the instance ID, so that a restart is the same instance.
   const idFile = join(data, "installation");
   const user = userCredentials(target, options.as ?? OWN_ACTOR);
   const register = registerAsPerson(user, () => exchangeAt(target, registerAt ?? url), {
     name,
     installation: readOrCreateUid(idFile),
   });
+  // `exchange` is where agents sign in: the token exchange's URL, or the file in which a local space records it.
   const hosting = { ...directoriesOf(options), data, capacity, exchange: url ?? planePaths(state).face(space) };
   try {
     await runManagerProcess({ name, register, settings: { space, server, hosting } }, out);

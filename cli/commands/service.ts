@@ -41,6 +41,7 @@ export function registerService(program: Command): void {
   );
 }
 
+/** `qualify` prefixes a bare actor name with the user's owner. With `--operator` it leaves the name as given. */
 async function withServices<T>(
   { options, out, target: getTarget }: Invocation<Options>,
   run: (services: Services, qualify: (actor: string) => string) => Promise<T>,

@@ -58,6 +58,7 @@ async function tail({ options, out, target: getTarget }: Invocation<TailOptions>
   const target = getTarget();
   // --channel, --dm and --role each select a kind of message. With none of them, all three kinds are read.
   const hasSelection = options.channel !== undefined || options.dm === true || options.role !== undefined;
+  // `target.channels` come from a join link. `undefined` selects the default channels.
   const names = options.channel ?? (target.channels.length > 0 || hasSelection ? target.channels : undefined);
   const channels = names?.map((name) => patternArgument(out, name));
   const dm = options.dm === true || !hasSelection;

@@ -112,7 +112,10 @@ const isStart = ({ action }: TeamChange): boolean => action === "start" || actio
 const isLocal = ({ auth, state, space }: Target): boolean =>
   auth !== undefined && existsSync(join(planePaths(state).installedPersonas(space), ".."));
 
-/** Installs or removes a persona. A local file may set fields, such as `command`, that the manager refuses over the wire. */
+/**
+ * Installs a persona, or removes it if it has no `text`. For a local manager this writes the file directly, because a
+ * file may set fields, such as `command`, that the manager refuses in a request.
+ */
 async function storePersona(agents: Agents, target: Target, { persona, text }: TeamChange): Promise<void> {
   if (!isLocal(target)) {
     await (text === undefined ? agents.removePersona(persona) : agents.definePersona(persona, text));

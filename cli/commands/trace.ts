@@ -85,6 +85,7 @@ function toLines({ asOf }: Trace, traced: TracedMessage, owner: string): string[
     case "chat": {
       const { channel, recipients, deliveryClass, fanout, seq } = traced;
       const heading = [`#${oneLine(channel)}: ${storedText(traced)}`];
+      // `fanout.copied` is the stream sequence up to which posts have been copied to members' inboxes.
       if (seq > fanout.copied) heading.push("  It has not been copied to every inbox yet.");
       if (deliveryClass === "live") {
         heading.push(

@@ -23,6 +23,7 @@ type Options = {
   readonly count?: number;
   readonly timeout?: number;
 };
+/** Yields each update in two forms: as structured data and as a line of text. */
 type Lines = AsyncGenerator<readonly [Item, string]>;
 
 export function registerWatch(program: Command): void {

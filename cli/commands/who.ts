@@ -76,6 +76,7 @@ async function listSubscribers(
   const subscribed = new Set(
     members.filter(({ live, durable }) => live.length + durable.length > 0).map(({ id }) => id),
   );
+  // `reached` lists the actors that a mention in this channel reaches, whether or not they subscribe to it.
   const mentionOnly = readers.reached.filter(({ id }) => !subscribed.has(id));
   for (const member of members) out.item({ kind: "hears", channel, ...withName(names, member) });
   for (const member of mentionOnly) out.item({ kind: "reached", channel, ...member });

@@ -1,6 +1,6 @@
 /**
- * Finds the operator's credentials, and opens a `CommandClient` with those or any others. It is a connection for
- * calling endpoint commands. Unlike a session, it has no presence or message inbox.
+ * Finds the operator's credentials, and opens a `CommandClient` with those or any others. A `CommandClient` is a
+ * connection for calling endpoint commands. Unlike a session, it has no presence or message inbox.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";

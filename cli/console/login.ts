@@ -1,4 +1,4 @@
-/** Signs the CLI's user in to a console server, and answers that server's requests. */
+/** Signs the CLI's user in to a console server, and answers its requests for a new bearer token or a report. */
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import type { Credentials } from "../../shared/client/auth/identity.ts";
@@ -10,6 +10,7 @@ import type { Target } from "../connection/target.ts";
 import { CliPath, Failure, WithLoginKey, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";
 
 export type ConsoleLogin = {
+  /** Returns a URL that signs a browser in to this login. */
   readonly newLink: () => Promise<string>;
   /** Keeps the user signed in until `signal` aborts. Throws if the server ends the login. */
   readonly serve: (signal: AbortSignal) => Promise<void>;

@@ -9,6 +9,7 @@ import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 
 export const CliPath = {
   Login: "/cli/login",
+  /** Returns a URL that signs a browser in to this login. */
   Link: "/cli/link",
   Poll: "/cli/poll",
   Answer: "/cli/answer",
@@ -41,7 +42,7 @@ export const WithLoginKey = z.object({ key: z.string() });
 export const Answer = WithLoginKey.extend({ topic: Topic, value: z.unknown().optional(), error: Failure.optional() });
 export type Answer = z.infer<typeof Answer>;
 
-/** The results of `cotal doctor` and `cotal pending`. */
+/** The results of `cotal doctor` (`findings`) and `cotal pending` (`members` and `queues`). */
 export const OperatorReport = PendingAnswer.pick({ members: true, queues: true }).extend({
   findings: z.array(z.object({ check: z.string(), level: z.string(), message: z.string(), next: z.string() })),
 });

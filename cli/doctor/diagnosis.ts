@@ -54,7 +54,7 @@ const LIFECYCLES: Check = {
 
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
- * credentials (the probe profile is enough), or else with the operator's.
+ * credentials, or else with the operator's. The `probe` profile, which allows only the space's checks, is enough.
  */
 export async function diagnose(target: Target, local: boolean, credentials?: Credentials): Promise<Diagnosis> {
   const isOpen = target.auth === "open";

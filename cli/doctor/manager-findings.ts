@@ -59,6 +59,7 @@ function fleetFindings({ managers, unreachable }: StatusAnswer): Finding[] {
   for (const [count, noun, problem, command] of counts) {
     if (count > 0) findings.push(warning(`${plural(count, noun)} ${problem}`, `see why with cotal ${command}`));
   }
+  // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");
   if (hosts.length > 0 && hosts.every(({ agents, capacity }) => agents >= capacity)) {
     findings.push(warning("every manager is full", "despawn agents, or raise COTAL_MANAGER_CAPACITY"));

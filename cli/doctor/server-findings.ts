@@ -15,12 +15,14 @@ const Servers = z.looseObject({
       version: z.string(),
       maxControlLine: z.number(),
       maxPayload: z.number(),
+      /** The server's authentication timeout. */
       loginSeconds: z.number(),
       longAckSubjects: z.boolean().default(false),
       store: z.looseObject({ used: z.number(), most: z.number(), syncSeconds: z.number() }).optional(),
     }),
   ),
   gap: z.string().optional(),
+  /** The next step of an unfinished rotation of the broker's keys. */
   rotation: z.enum(["restart", "finish"]).optional(),
 });
 type ServerStore = NonNullable<z.infer<typeof Servers>["servers"][number]["store"]>;

@@ -37,7 +37,7 @@ const WRITE_FILE = `umask 077 && mkdir -p ${FILES} && cat > "$1.tmp" && mv "$1.t
 
 export const containerName = (id: string): string => `cotal-${id}`;
 
-/** `scope` tells this space's containers from those of other spaces on the same engine. */
+/** `scope` is a label that distinguishes this space's containers from those of other spaces on the same engine. */
 export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DEFAULTS): EnvironmentProvider {
   const write = (id: string, path: string, text: string) =>
     docker(["exec", "--interactive", containerName(id), "sh", "-c", WRITE_FILE, "sh", path], text);

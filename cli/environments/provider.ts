@@ -15,7 +15,10 @@ export type EnvironmentRequest = {
 /** `state` is `running`, or the provider's word for why it is not. */
 export type EnvironmentInfo = Omit<EnvironmentRequest, "variables"> & { readonly state: string };
 
-/** Files for the environment's manager. A provider must not let the agent read them. */
+/**
+ * Files for the environment's manager. A provider must not let the agent read them. `persona` and `bootstrap` are file
+ * contents. The bootstrap file holds the space's addresses and the secret with which the manager signs in.
+ */
 export type GuestFiles = { readonly personaName: string; readonly persona: string; readonly bootstrap: string };
 
 export type EnvironmentProvider = {

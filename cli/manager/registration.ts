@@ -36,6 +36,7 @@ const HTTP_GONE = 410;
 const EnvironmentLogin = BootstrapFile.extend({ secret: z.string() });
 type EnvironmentLogin = z.infer<typeof EnvironmentLogin>;
 
+/** `secrets` are redacted from error messages. */
 async function send(
   exchange: ExchangeAt,
   path: string,
@@ -59,6 +60,7 @@ async function send(
   });
 }
 
+/** `installation` is a random id that the manager stores, so that it gets the same instance id after a restart. */
 export function registerAsPerson(
   user: Pick<UserCredentials, "space" | "actor" | "idToken">,
   exchange: () => ExchangeAt,
@@ -100,8 +102,8 @@ export function consumeBootstrapFile(file: string, data: string): EnvironmentLog
 }
 
 /**
- * Assigns the platform a manager instance if it has none. The token exchange has no route for these requests, so they
- * are sent over NATS with the operator's credential.
+ * Assigns a hosting platform its control manager, which runs no agents, if it has none. `predecessor` is the instance
+ * that it replaces. The token exchange has no route for this, so requests go over NATS with the operator's credential.
  */
 export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);

@@ -45,6 +45,7 @@ async function readAccess(options: McpOptions, out: Output): Promise<Access> {
       return { target, credentials, lifecycleUid, permissions: grant };
     }
     case "static": {
+      // Here `view` is the JWT's parsed claims.
       const { view } = "file" in credentials ? readCredsFile(credentials.file) : parseCreds(credentials.text);
       const { allowSubscribe, allowPublish, capabilities, role } = view;
       const permissions =

@@ -3,7 +3,7 @@
 export type ServerCommand = { readonly command: string; readonly args: readonly string[] };
 
 type Client = {
-  /** Where the configuration goes, relative to the user's project. */
+  /** Where the configuration goes, relative to the user's project unless it starts with `~`. */
   readonly file: string;
   readonly render: (server: ServerCommand) => string;
 };

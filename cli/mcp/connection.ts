@@ -77,7 +77,10 @@ export async function connectAgent(access: Access, out: Output, rejoin?: readonl
   };
 }
 
-/** Returns the join link's channels plus those already joined. Defaults to #general if readable, else the read list. */
+/**
+ * Returns the join link's channels plus those of which the actor is already a member. If there are none, returns
+ * #general if it is readable, and otherwise the actor's read list.
+ */
 async function initialChannels(
   session: Session,
   access: Access,

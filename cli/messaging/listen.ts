@@ -17,6 +17,7 @@ import { type Output, outputFailureSignal, writeErrorExit } from "../output/outp
 export type ListenFor = {
   readonly count?: number | undefined;
   readonly timeoutMs?: number | undefined;
+  /** Whether to receive direct messages, and requests for the session's role. */
   readonly dm: boolean;
   readonly role: boolean;
   /** Channels and patterns to print. Stored messages of other channels are left for another reader. */

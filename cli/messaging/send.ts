@@ -19,6 +19,7 @@ async function readStdin(): Promise<string> {
   return (await readStdinText()).replace(/\r?\n$/, "");
 }
 
+/** `to` holds the fields that name the recipient in JSON output, and `label` names it in text output. */
 export function printSent(out: Output, sent: Sent, to: Readonly<Record<string, string>>, label: string): void {
   const { id, stream, seq, duplicate, audience, waitsFor } = sent;
   // `cotal task` identifies a request by its sequence number.

@@ -44,6 +44,7 @@ export async function signInByBrowser(provider: Provider, { show, waitMs }: Brow
           expectedNonce: nonce,
           idTokenExpected: true,
         }),
+      // Secrets to redact from error messages.
       [verifier, provider.options.clientSecret ?? "", callback.searchParams.get("code") ?? ""],
     );
     const tokens = tokensOf(host, response);

@@ -41,6 +41,7 @@ async function poll({ config, host }: Provider, device: DeviceCode, deadline: nu
     if (leftMs <= 0) throw timeoutError();
     const signal = AbortSignal.timeout(Math.ceil(leftMs));
     try {
+      // The last argument of `callProvider` lists the secrets to redact from errors.
       return await callProvider(host, () => oidc.pollDeviceAuthorizationGrant(config, device, undefined, { signal }), [
         device.device_code,
       ]);

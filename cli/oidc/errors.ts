@@ -2,8 +2,8 @@
  * Converts identity provider failures to `CotalError`s.
  *
  * Failures are classified by OAuth and library codes where possible. Secrets are redacted, and causes are dropped
- * because they may contain the request. An outage is `unavailable` and can be retried; only a rejected grant invalidates
- * a sign-in.
+ * because they may contain the request. An outage is `unavailable` and can be retried; only a rejected OAuth grant (a
+ * refresh token or authorization code) invalidates a sign-in.
  */
 import { ClientError, ResponseBodyError, AuthorizationResponseError } from "openid-client";
 import { UNREACHABLE_DETAIL, sanitiseRemoteText } from "../../shared/client/auth/exchange.ts";
@@ -47,6 +47,7 @@ export function toProviderError(host: string, thrown: unknown, secrets: readonly
     return rejectionError(host, thrown.error, thrown.error_description, thrown.status, secrets);
   }
   if (thrown instanceof AuthorizationResponseError) {
+    // The error came in the browser's redirect, so there is no HTTP status (0).
     return rejectionError(host, thrown.error, thrown.error_description, 0, secrets);
   }
   const status = statusOf(thrown);

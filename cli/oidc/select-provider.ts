@@ -1,5 +1,5 @@
 /**
- * Selects the issuer and client ID from the command line, then the environment, then the space's exchange.
+ * Selects the issuer and client ID from the command line, then the environment, then the space's token exchange.
  *
  * The client ID advertised by an exchange is used only with the issuer that it advertises.
  */

@@ -1,7 +1,7 @@
 /**
- * Limits how many sign-ins connect to the broker at once. Credentials are checked only by connecting, so anyone can use
- * a slot. Each source (a client address) therefore gets only a few slots, and a sign-in is refused only if its own
- * source has too many waiting.
+ * Limits how many sign-ins connect to the broker at once. Credentials are checked only by connecting, so even a client
+ * without valid ones can occupy a slot. Each source (a client address) therefore gets only a few slots, and a sign-in
+ * is refused only if its own source has too many waiting.
  */
 import pLimit, { type LimitFunction } from "p-limit";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";

@@ -25,6 +25,7 @@ export type Login = {
   readonly terminals: Map<string, Attachment>;
   /** Streaming responses, including those that are still opening. Signing out aborts them. */
   readonly streams: Set<AbortController>;
+  /** Asks the CLI that signed in for the results of `cotal doctor` and `cotal pending`. Set only for the operator. */
   readonly operatorReport?: () => Promise<OperatorReport>;
   readonly onSignOut?: () => void;
 };
@@ -54,7 +55,7 @@ export class Logins {
     this.#settings = settings;
   }
 
-  /** Sign-ins with the same `source` share a limit while they connect. */
+  /** `source` identifies the client by its IP address. Sign-ins with the same one share a limit while they connect. */
   async open(
     source: string,
     credentials: SessionCredentials,

@@ -52,8 +52,8 @@ export function addProviderSignIn(app: FastifyInstance, logins: Logins, { space,
     attempts.delete(state);
     const idToken = renewing(attempt.provider, await redeemCode(attempt, state, new URL(request.url, origin())));
     const close = (): void => void login.session.close();
-    // Behind a proxy everyone has one address. The prefix gives users whom the provider has authenticated a queue
-    // separate from that of unauthenticated CLI sign-ins.
+    // Sign-ins are queued by the first argument, and behind a proxy everyone has one address. The prefix gives users
+    // whom the provider has authenticated a queue separate from that of unauthenticated CLI sign-ins.
     const login = await logins.open(
       `provider ${request.ip}`,
       { kind: "user", space, actor: OWN_ACTOR, exchange: { url: exchange }, idToken },

@@ -88,6 +88,7 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string): voi
     cookie: readCookie(request, origin(), "session"),
     key: String(request.headers["x-console-key"]),
   });
+  // Trades the token of a one-time link for the cookie and key that identify a browser (see `logins.ts`).
   app.post("/api/redeem", async (request, reply) => {
     const { cookie, key } = logins.redeem(z.object({ token: z.string() }).parse(request.body).token, keysOf(request));
     setCookie(reply, origin(), "session", cookie);
@@ -110,7 +111,7 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string): voi
   }));
 }
 
-/** Any path that is not a file is a view of the application. */
+/** Any path that is not an asset gets `index.html`, the single-page application. */
 function addPages(app: FastifyInstance, assets: Assets): void {
   app.get<{ Params: { "*": string } }>("/*", async ({ params, headers }, reply) => {
     const name = assets.has(params["*"]) ? params["*"] : "index.html";

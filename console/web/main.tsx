@@ -1,4 +1,4 @@
-/** Starts the web application: signs in with the link, and shows either the views or how to sign in. */
+/** Starts the web console: redeems the one-time sign-in link in the URL, if any, then shows the app or sign-in page. */
 import { type VNode, render } from "preact";
 import { type Failure, isSignedIn, post, redeemLink } from "./data/api.ts";
 import { useLive, useQuery } from "./data/live.ts";
@@ -9,6 +9,7 @@ import { Loaded, Problem } from "./ui/elements.tsx";
 
 function App({ linkError }: { linkError: Failure | undefined }): VNode {
   const hasLogin = isSignedIn.use();
+  // The link is for a different actor than the one that this browser is signed in as.
   if (linkError?.code === "conflict") {
     return (
       <main class="sign-in card stack">

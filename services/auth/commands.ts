@@ -42,6 +42,7 @@ export function authHandlers(
     [Name.ActorNarrow]: async ({ owner, actor, role, ...lists }) => {
       const narrowed = await administration.narrow(principal(owner, actor), {
         ...definedLists(lists),
+        // A `null` role removes the role, which `narrow` expects as an empty string.
         ...(role === undefined ? {} : { role: role ?? "" }),
       });
       return toChangeReply(narrowed);
@@ -60,6 +61,7 @@ export function authHandlers(
       return { ...rest, operations: [...held], unreadable: [...unreadable] };
     },
     [Name.DaemonEnter]: (args, { caller }) => administration.recordDaemonCredentials(caller, args),
+    // Ledger writes for endpoint names and instances. Unrelated to Serving (signed commands over HTTP).
     [Name.Serving]: (args, { caller }) => administration.serving(caller, args),
     [Name.Enrol]: async (args, { caller }) => {
       await forwarding.enrol(caller, args);

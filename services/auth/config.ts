@@ -18,6 +18,7 @@ import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts
 const perMinute = wholeNumber(1, 1_000_000);
 const RATE_NOTE = "That many may also arrive at once. Counted per process and space.";
 
+/** Default limits on concurrent endpoint requests: in total, and from one caller. */
 const DEFAULT_LIMITS = { concurrency: 64, perCaller: 16 };
 
 export const authConfig = defineServiceConfig("auth", DEFAULT_LIMITS, {

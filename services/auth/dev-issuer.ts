@@ -2,10 +2,10 @@
  * The development issuer signs in a single local user, so that a space works without an identity provider.
  *
  * IT DOES NOT AUTHENTICATE ANYONE. Anyone who can read the loopback exchange's secret file becomes that user. It is
- * off by default, and logs a warning when enabled.
+ * off unless `COTAL_AUTH_DEV_ISSUER` is true, as it is under `cotal up`, and logs a warning when enabled.
  *
  * Invariants
- * 1. Each space has one random subject, which survives restarts.
+ * 1. Each space has one random subject (the user's `sub` claim), which survives restarts.
  * 2. The issuer URL is under `.invalid`, so it cannot match a real issuer. Tokens last minutes and are valid for one
  *    space.
  * 3. Its tokens are verified like those of any other issuer (`edge/idp.ts`).

@@ -17,7 +17,7 @@ import { publicFaces } from "./public-faces.ts";
 import type { AuthValues } from "./config.ts";
 import type { LogLimiter } from "../../shared/daemon/rate-limited-log.ts";
 
-/** Separate limits, so that a flood of rejections cannot hide a fault. */
+/** Separate log rate limits, so that a flood of rejections cannot hide a fault. */
 export type EdgeLogLimiters = { readonly refusals: LogLimiter; readonly faults: LogLimiter };
 
 /** Throws `bad-request` if the settings conflict. */
@@ -55,6 +55,7 @@ export function edgeSettings(
   const onTls = tlsTelemetry(context);
   const publicFace = publicFaces(values);
   const operatorFace = operatorFaces(values);
+  // An event with a `cause` (a thrown error) counts as a fault, and any other as a rejection.
   const limiterFor = (cause: unknown): LogLimiter => (cause === undefined ? logLimiters.refusals : logLimiters.faults);
   return (space) => ({
     idp: idp && { ...idp, onFetch: onFetch(space) },

@@ -38,6 +38,7 @@ import type { EvidenceTelemetry } from "./telemetry/evidence.ts";
 import { upgradeDeveloperGrant } from "./plane/developer.ts";
 
 export type HoldOptions = {
+  /** Reports on the pruning of evidence rows. Its `onFence` is called for a corrupt row (invariant 4). */
   readonly evidence: EvidenceTelemetry;
   readonly chat: { readonly onSweep: (event: SweepEvent) => void };
   readonly onPlane: (state: ClaimState) => void;
@@ -124,6 +125,7 @@ export async function holdPlane(options: HoldOptions, deps: HoldDeps): Promise<C
     onState: options.onPlane,
     whileHeld: async () => {
       await deps.recordIssued();
+      // A one-time migration of the grant of a local space's user.
       await upgradeDeveloperGrant(deps.chatDeps);
       return startPlaneTasks(options, deps, pruneDeps);
     },
@@ -163,6 +165,7 @@ async function connectScanner(
 async function serve({ scope, identity, ledger, daemonLedger, handlers }: HoldDeps): Promise<PlaneTasks> {
   const { me } = identity;
   const incarnation = { instanceId: me.uid, epoch: await beginNextEpoch(ledger, me.principal, me.uid) };
+  // Here "serving" names the connection that serves the endpoint. It is unrelated to the Serving gateway.
   const user = scope.users.of(scope.space, "serving");
   const credential = await identity.mint("auth-server", { ...identity.front, user }, incarnation);
   await daemonLedger.record({ ...credential, expires: credential.expires() });

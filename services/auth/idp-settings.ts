@@ -16,6 +16,7 @@ export function idpSettings(values: AuthValues): FaceSettings["idp"] {
   if (issuer === undefined || audience === undefined) {
     if (issuer !== undefined) throw badRequest("COTAL_IDP_ISSUER is set, but COTAL_IDP_AUDIENCE is not", SET_BOTH);
     if (audience !== undefined) throw badRequest("COTAL_IDP_AUDIENCE is set, but COTAL_IDP_ISSUER is not", SET_BOTH);
+    // A process that runs only the authority plane serves no token exchange, so it needs no provider.
     if (values.devIssuer || values.roles === "plane") return undefined;
     throw badRequest(
       "cannot authenticate users: there is no identity provider",
@@ -30,6 +31,7 @@ export function idpSettings(values: AuthValues): FaceSettings["idp"] {
     scopes: values.idpScopes,
     clients: values.idpClients ?? [],
     rules: values.idpRequiredClaims?.map(parseClaimRule) ?? [],
+    // True if every user of the issuer can create actors.
     unrestricted: values.policy === "auto" && values.idpRequiredClaims === undefined,
     maxKeyAgeMs: values.idpMaxKeyAgeSeconds * 1000,
     login: {

@@ -9,16 +9,18 @@ import { type CurveKey, curveKeyFromSeed } from "../../shared/trust/xkey.ts";
 export type AuthKeys = DaemonKeys<AuthSpaceFile> & {
   readonly folder: string;
   readonly authSigner: SigningKey;
-  /** The only user that receives callout requests. */
+  /** The only NATS user that receives callout requests. */
   readonly calloutUser: SigningKey;
   /** Callout encryption keys: the current one, then any that are being rotated in or out. */
   readonly curves: readonly CurveKey[];
   readonly bearer: BearerSigner;
   /** Verify bearer tokens: the current key, then any that are being rotated in or out. */
   readonly bearerKeys: readonly [BearerSigner, ...KnownBearerKey[]];
+  /** The lifecycle UID of the separate identity under which this service writes the ledger. */
   readonly ledgerUid: string;
 };
 
+/** `pattern` is the key folder's path, in which `{space}` stands for the space's name. */
 export function readAuthKeys(pattern: string, space: string): AuthKeys {
   const folder = keyFolder("auth", pattern, space);
   const { path, read, readOptional } = folder;

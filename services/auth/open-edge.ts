@@ -42,6 +42,7 @@ export type OpenEdge = {
   readonly stopIntake: () => Promise<void>;
 };
 
+/** Checks a client without a bearer token: a side of an attach session or a handle's holder, or else an instance. */
 const resolveLogin: ResolveLogin = (options, claimed) =>
   (claimed.profile === DELEGATED_PROFILE ? delegatedLogin : instanceLogin)(options, claimed);
 

@@ -56,12 +56,13 @@ export type FaceSettings = {
   readonly faceFile: string;
   readonly operatorFace: OperatorFace;
   readonly publicFace: PublicFace | undefined;
+  /** The broker addresses returned to clients when they sign in. */
   readonly clientServers: readonly string[] | undefined;
   /** Limits failed unauthenticated requests per address and face. */
   readonly probes: Rate;
   /** Maximum concurrent exchanges per face. */
   readonly exchanges: number;
-  /** Limits failed manager selections on the public face. */
+  /** Limits how often a caller of the public face may ask for a manager that cannot be found. */
   readonly selection: WindowSize;
   /** Maximum age of an ID token that opens a chat session. */
   readonly chatProofSeconds: number;
@@ -166,7 +167,10 @@ function publicOptions({ host, port, ...transport }: PublicFace, { onTls }: Face
 
 const clock = (): number => performance.now();
 
-/** The routes that both faces serve. Each route applies its own per-face rules (§10). */
+/**
+ * The routes that both faces serve. Each route applies its own per-face rules (§10). On the loopback face, a `guarded`
+ * route requires the access secret.
+ */
 function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly FaceRoute[] {
   // Shared by all routes of a face, so that switching routes gains no extra attempts.
   const budget = createProbingBudget(source.probes, clock);

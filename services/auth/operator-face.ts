@@ -1,5 +1,6 @@
 /**
- * Chooses the address and access secret (`capability`) of each space's loopback exchange.
+ * Chooses the address and access secret (`capability`) of each space's loopback exchange, which this file calls the
+ * operator face.
  *
  * Outside a container it listens on 127.0.0.1 and generates the secret at each start. In a container it listens on a
  * container address that is published to the host's loopback, and all instances share one secret file.
@@ -25,7 +26,9 @@ export type OperatorFace =
 export type OperatorFaceSettings = {
   readonly spaces: readonly string[];
   readonly facePort: number;
+  /** For containers: the address on which each space's loopback exchange listens. */
   readonly face: readonly PublicEntry[] | undefined;
+  /** For containers: the path of the access secret's file, in which `{space}` stands for the space's name. */
   readonly faceCapability: string | undefined;
 };
 

@@ -77,6 +77,7 @@ export function createPlaneDeps(source: PlaneSource): PlaneDeps {
     actorsPerOwner,
     localManager,
   } = source;
+  // The owner of the space's daemons.
   const reserved = systemOwner(keys.ownerSecret, space);
   let remotePlane: RemotePlane | undefined;
   const trialUser = newKey("user").publicKey;
@@ -98,7 +99,7 @@ export function createPlaneDeps(source: PlaneSource): PlaneDeps {
     localManager,
     developer: source.developer,
     frontAccount: keys.file.front,
-    // A lifecycle's head records its activator as `managerInstance`. Here that is the auth service, not a manager.
+    // A lifecycle's head records the daemon that activated it as `managerInstance`. Here that is the auth service.
     managerInstance: keys.uid,
     makeDurables: (principal, uid, role) => ensureLifecycleDurables(store.nc, writer, { space, principal, uid, role }),
     makeQueue: (role) => ensureRoleQueue(store.nc, writer, space, role),
@@ -155,6 +156,7 @@ async function ledgerPage(
     key,
     seq,
     timeMs,
+    // Here a marker is a KV tombstone.
     value: kind === "marker" ? undefined : parseJson(data),
   }));
   return { rows, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };

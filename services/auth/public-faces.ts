@@ -14,6 +14,7 @@ import { SPACE_TOKEN } from "../../shared/protocol/base/grammar.ts";
 import type { TlsFiles } from "../../shared/service/http/tls.ts";
 import { TLS_SETTING } from "./edge/face-tls.ts";
 
+/** `port`, `face` (its addresses) and `capability` (its access secret's file) configure the loopback exchange. */
 export const FACE_SETTING = {
   port: "COTAL_AUTH_FACE_PORT",
   face: "COTAL_AUTH_FACE",

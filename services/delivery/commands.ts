@@ -26,6 +26,7 @@ export type DeliveryHandlerDeps = {
   readonly store: NatsConnection;
   readonly space: string;
   readonly reload: Reload;
+  /** Reads the configured number of member groups. */
   readonly setting: GroupCountSetting;
 };
 
@@ -59,6 +60,7 @@ export function deliveryHandlers({
     [Name.ReloadCreds]: () => reload(),
     [Name.DurableList]: ({ cursor }, { caller }) => listMemberships(store, space, caller, cursor),
     [Name.DurablePage]: (args, { caller }) => copyPage(store, space, caller, args),
+    // Whether the copies that a narrowed read list no longer allows have been removed.
     [Name.AclSwept]: async (args, { signal }) => ({
       swept: await isSwept({ nc: store, space, setting }, args, signal),
     }),

@@ -3,6 +3,7 @@ import { setting } from "../../shared/daemon/config.ts";
 import { BROKER_MODE, wholeNumber } from "../../shared/daemon/settings.ts";
 import { defineServiceConfig } from "../../shared/service/config.ts";
 
+/** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 64 };
 
 export const deliveryConfig = defineServiceConfig("delivery", DEFAULT_LIMITS, {

@@ -1,5 +1,7 @@
 /**
  * The `durable-page` command: reads a member's copies in pages, and acknowledges them by moving its consumer forward.
+ * `from` is the sequence at which the first page started. The cursors `after` and `handled` name the last copy of the
+ * previous page and the last copy to acknowledge.
  *
  * Invariants
  * 1. The consumer moves only over copies that the member has handled: every copy before `from` must be acknowledged,

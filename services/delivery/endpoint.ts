@@ -19,6 +19,7 @@ const DAEMON_ONLY: ReadonlySet<string> = new Set([...EVICTION_COMMANDS, ...RELOA
 /** A member's request names an ID or one channel of up to 4,096 characters. */
 const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 
+/** A command uses the first lane that lists it, or else the lane `members`. */
 const LANES = [
   // Every sender makes these lookups in the background, so they must not use the slots of the other reads.
   ["recipients", new Set<string>([ReadCommand.Recipients])],

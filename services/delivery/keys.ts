@@ -11,7 +11,7 @@ import { keyFolder } from "../../shared/trust/daemon-folder.ts";
 export type DeliveryKeys = DaemonKeys<DaemonSpaceFile> & {
   /** Lists and closes client connections. */
   readonly evictor: SystemUser;
-  /** Read on demand, so that a bad file affects only the membership feed. */
+  /** The user that lists subscriptions. It is read on demand, so that a bad file affects only the membership feed. */
   readonly readObserver: () => SystemUser;
 };
 

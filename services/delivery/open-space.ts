@@ -1,5 +1,5 @@
 /**
- * Starts the delivery service's loops and endpoint for one authenticated space.
+ * Starts the delivery service's loops and endpoint for one space that authenticates its clients.
  *
  * Invariants
  * 1. A member group is reported as served only while this process holds it and its front connection is up.
@@ -48,8 +48,10 @@ export async function openSpace(
     "reads-store",
     await identity.credential("delivery-reader", identity.store, incarnation),
   );
+  // A connection in the broker's system account, which may list and close client connections.
   const system = await connect("system", keys.evictor);
 
+  // The configured number of member groups.
   const wantedGroups = async (): Promise<number> => (await readSettings(store.nc, space)).groups;
   // Fails early if the space has not been set up.
   await wantedGroups();

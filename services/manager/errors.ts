@@ -4,7 +4,7 @@ import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/e
 import { isUnreachable } from "../../shared/service/wait.ts";
 import type { Failure } from "./runner/control/protocol.ts";
 
-/** A final result of a spawn, turn or ask. It is never retried, whatever its code. */
+/** The error with which a spawn, turn or ask ends. Its detail makes `isTransient` false, whatever its code. */
 export function agentError(reason: AgentFailure, { code, message, next }: Failure): CotalError {
   const details = [{ kind: AGENT_FAILURE, reason }];
   return new CotalError(code, message, next === undefined ? { details } : { next, details });

@@ -15,15 +15,19 @@ import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/protocol/remote/
 export const WAIT_MS = 5000;
 
 const text = z.string();
+/** `agentId` is the manager's ID for an agent, derived from its spawn goal. It is not the lifecycle UID. */
 const Agent = z.object({ agentId: text });
 const Turn = Agent.extend({ turnId: text });
 
 const Found = Agent.extend({ info: shape.AgentInfo });
 export type Found = z.infer<typeof Found>;
 
-/** The argument and result schemas of each operation. */
+/** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
-  /** Throws if this manager cannot run the persona. `hasRun` says whether it has other agents of the same run. */
+  /**
+   * Asks whether this manager could take a spawn, and throws if it cannot run the persona. `hasRun` says whether it has
+   * other agents of the same workflow run.
+   */
   offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean() })],
   /** `declined` means that this manager is full, or that another one has claimed the goal. */
   launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo])],
@@ -68,7 +72,7 @@ export type HostApi = { readonly [N in Operation]: (args: HostArgs<N>) => Promis
 
 export const OPERATION_NAMES = Object.keys(OPERATIONS) as Operation[];
 
-/** Validates a `peer` request and passes it to `run`. */
+/** Validates a request from another manager (the `peer` command) and passes it to `run`. */
 export async function runHostOperation(
   run: <N extends Operation>(name: N, args: HostArgs<N>) => unknown,
   { operation, args }: z.infer<typeof shape.PeerArgs>,

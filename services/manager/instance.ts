@@ -8,7 +8,7 @@ import type { SpaceScope } from "../../shared/service/scope.ts";
 import type { ManagerSettings } from "./config.ts";
 import { adoptRunner } from "./runner/control/handle.ts";
 
-/** Returns the function that releases the lock. */
+/** Returns the function that releases the lock. `next` is the advice in the error if the directory is in use. */
 export function lockDirectory(data: string, next: string): () => void {
   const release = tryLock(join(data, "lock"));
   if (release === undefined) throw notExecuted(ErrorCode.Conflict, `another manager is using ${data}`, next);
@@ -30,7 +30,10 @@ export async function stopUnadoptedRunners(data: string): Promise<void> {
   }
 }
 
-/** An instance's execution mode never changes (§9), because a switch to `none` would leave its agents unmanaged. */
+/**
+ * The execution mode says whether the instance runs agents (`local`) or not (`none`). If unset, the stored one applies.
+ * It never changes (§9), because a switch to `none` would leave the instance's agents unmanaged.
+ */
 export function claimInstance(
   scope: Pick<SpaceScope, "onClose">,
   { data, execution }: Pick<ManagerSettings, "data" | "execution">,

@@ -25,6 +25,7 @@ import { type SharedState, sharedState } from "./shared-state.ts";
 
 export type JoinedSpace = {
   readonly settings: ManagerSettings;
+  /** False if the manager was created with the execution mode `none`. */
   readonly runsAgents: boolean;
   readonly instance: Awaited<ReturnType<typeof joinWithoutKeys>>;
   readonly transport: RequestTransport;
@@ -37,6 +38,7 @@ export type JoinedSpace = {
   };
 };
 
+/** `onDisconnect` is called whenever the connection to the front account is lost. */
 export async function joinSpace(
   scope: SpaceScope,
   settingsTemplate: ManagerSettings,
@@ -79,6 +81,7 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
   const fill = (template: string): string => template.replaceAll("{space}", space);
   const workspace = resolve(fill(settingsTemplate.workspace));
   const personas = resolve(workspace, fill(settingsTemplate.personas));
+  // The port of this space's loopback exchange.
   const port = FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);
   const exchange = fill(settingsTemplate.exchange).replace("{port}", String(port));
   return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };

@@ -4,7 +4,8 @@
  * Invariants
  * 1. The instance id is stored with the agents' records, and a file lock lets only one process use the id and the
  *    records. A lease is not used, because it would expire during a broker outage, when the agents must keep running.
- * 2. Agents are stopped only when the process shuts down. If the space is merely reopened, they are adopted again.
+ * 2. Agents are stopped only when the process shuts down. If it only restarts its work for this space, they keep
+ *    running and are adopted again.
  */
 import { randomBytes } from "node:crypto";
 import { readPools } from "../../shared/client/goals/pools.ts";
@@ -61,6 +62,7 @@ export async function openSpace(
     workspace: runsAgents ? settings.workspace : undefined,
   };
   const sessions = sessionGrants(routing, callOn(transport), instance.me.uid);
+  // This manager's own operations. `fleet` calls them directly, and reaches other managers by request.
   const local = runsAgents
     ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);

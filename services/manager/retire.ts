@@ -17,7 +17,10 @@ import { supervise } from "./host/supervisor.ts";
 import { joinSpace } from "./join-space.ts";
 import { NO_TELEMETRY } from "./telemetry.ts";
 
-/** `held` means that the agent's record is unreadable, or that its retirement did not finish. */
+/**
+ * `skipped-not-owned`: the agent belongs to another manager. `held`: the agent could not be retired, because its record
+ * in the data directory is unreadable or its retirement did not finish.
+ */
 type Outcome = "retired" | "already-retired" | "skipped-not-owned" | "held";
 type Result = { readonly owner: string; readonly agent: string; readonly outcome: Outcome };
 
@@ -80,6 +83,7 @@ async function retireRecord(context: HostContext, record: AgentRecord): Promise<
   return (await agent.until(() => agent.isRemoved, RETIRE_MS)) ? "retired" : "held";
 }
 
+/** Handles a name that is in use but has no readable record in this manager's data directory. */
 async function retireName(context: HostContext, row: NameRow): Promise<Outcome> {
   if (row.manager !== context.executor.instanceId) return "skipped-not-owned";
   if (context.files.has(row.agentId)) return "held";

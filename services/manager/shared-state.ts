@@ -23,14 +23,18 @@ export type SharedRow<T> = {
 
 const PAGE_SIZE = 500;
 
+/** The personas that one owner has stored in the space, as opposed to those in files. */
 export const PersonasRow = z.object({
   v: z.literal(1),
   personas: z.array(z.object({ name: z.string(), text: z.string() })),
 });
 
 export type SharedState = {
+  /** The row that says which managed agent has this name, and which manager runs it. */
   readonly name: (owner: string, name: string) => SharedRow<NameRow>;
+  /** The name rows of all owners, except released ones. */
   readonly heldNames: () => Promise<NameRow[]>;
+  /** The row that says which manager launches the agent for a spawn goal. */
   readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;

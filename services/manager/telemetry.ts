@@ -4,8 +4,10 @@ import { type AgentInfo, AgentState } from "../../shared/protocol/api/manager-sh
 import { FinalState } from "./host/agent-files.ts";
 
 export type Telemetry = {
+  /** Updates the gauges from this manager's current agents and the most that it may run. */
   readonly sample: (agents: readonly AgentInfo[], capacity: number) => void;
   readonly spawned: (milliseconds: number) => void;
+  /** An attach session ended. */
   readonly detached: (reason: string) => void;
   readonly outputDropped: (bytes: number) => void;
   readonly crashed: () => void;

@@ -35,10 +35,10 @@ export type Authority = {
   }) => Promise<Connection>;
 };
 
-/** What registering a custom endpoint needs in an authenticated space. */
+/** What registering a custom endpoint needs in an authenticated space. Unrelated to Serving over HTTP. */
 export type Serving = {
   readonly ledger: ServingLedger;
-  /** Records the instance's host. With sign-in, returns a JWT that logs in through the auth callout. */
+  /** Records the actor that hosts the instance. With sign-in, returns a JWT that logs in through the auth callout. */
   readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
   /** Has the auth service run a ledger step of a user-owned service. Present only with sign-in. */
   readonly serviceStep?: (args: StepArgs) => Promise<StepAnswer>;

@@ -46,7 +46,9 @@ export function provisionerLane(command: string): string {
 export async function serveProvisioner(
   scope: SpaceScope,
   instance: ServiceInstance & {
+    /** A separate front account connection, on which the operator's commands are served. */
     readonly operatorFront: Connection;
+    /** A store account connection with the `state-writer` profile, for checkpoints, anchors and traits. */
     readonly stateStore: Connection;
     readonly journal: Journal;
   },

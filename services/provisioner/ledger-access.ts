@@ -39,7 +39,10 @@ type LedgerAccess = {
   readonly authority?: Omit<Authority, "cleaner">;
   /** Adds the credentials that the trust program minted to the ledger. Does nothing if the auth service writes it. */
   readonly recordIssued: () => Promise<void>;
-  /** The ledger operations that register custom endpoints. `front` is used to check who is connected. */
+  /**
+   * The ledger operations that register custom endpoints, unrelated to the Serving gateway. `front` is used to check
+   * who is connected.
+   */
   readonly serving: (front: Connection) => ServingLedger;
   readonly recordLogin: Serving["recordLogin"];
   readonly serviceStep?: Serving["serviceStep"];

@@ -35,6 +35,7 @@ import { serveJournal } from "./journal/journal.ts";
 import type { JournalHooks } from "./journal/telemetry.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
+  /** Reports repairs of consumer positions after the broker lost messages. */
   readonly onRewind: RepairDeps["onRewind"];
   readonly onStreamHealth?: StreamHealthListener;
   readonly timers?: TimerHooks;
@@ -44,7 +45,7 @@ export type ProvisionerOptions = RecordWriterHooks & {
   readonly serveSeconds: number;
 };
 
-/** Per owner. Allows a whole deployment at once, but slows a crash loop. */
+/** Endpoint registrations per owner. Lets all of its instances start at once, but slows a crash loop. */
 const REGISTRATION_RATE = { burst: 128, perMinute: 6 } as const;
 const MAX_TRACKED_OWNERS = 10_000;
 
@@ -60,7 +61,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     "store",
     await credential("provisioner", identity.store, { instanceId: me.uid, epoch: 0 }),
   );
-  // `identity.begin` may call the auth service, which cannot answer until the streams and settings exist.
+  // Set up first: `identity.begin`, which records this process's credentials and returns its epoch, may call the auth
+  // service, which cannot answer until the streams and settings exist.
   const { created, drift, base } = await setUp(store, { space, auth, replicas, principal: dotForm(me.principal) });
 
   // If users sign in, ledger writes go through the auth service. In a static space, the provisioner makes them itself.
@@ -108,6 +110,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   return { summary: { ...summarise(instance), created } };
 }
 
+/** Like `openSpace`, for auth mode `open`: there are no credentials, and one connection does everything. */
 export async function openUnauthenticatedSpace(scope: SpaceScope, options: ProvisionerOptions): Promise<OpenedSpace> {
   const instance = await joinOpenSpace(scope);
   const { created, drift, base } = await setUp(instance.front, {
@@ -146,7 +149,8 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
 async function setUp({ nc }: Connection, options: SetupOptions) {
   const { space, replicas } = options;
   const streams = await setUpStreams(nc, space, replicas);
-  // Upgrade only the stream of copies (`dlv`) here. The ledger is upgraded later, with a credential of its own.
+  // Upgrade only the stream of copies (`dlv`) here. The ledger's streams are upgraded later, with a separate
+  // credential.
   const upgrades = streams.drift.filter((step) => step.stream === spaceNames(space).dlv && isUpgrade(space, step));
   await upgradeStreams(nc, space, upgrades);
   const writer = createWriter({ nc });

@@ -25,7 +25,10 @@ export type Instance = {
   readonly owner: string;
 };
 
-/** Registers a built-in endpoint. The contract is published first, so that the spec's digests always resolve. */
+/**
+ * Registers an instance of a built-in endpoint, and returns its spec's revision. The contract is published first, so
+ * that the spec's digests always resolve.
+ */
 export async function registerInstance(store: Store, { endpoint, instanceId, owner }: Instance): Promise<number> {
   const contract = builtinContract(endpoint);
   await publishArtifacts(store, contract.artifacts);

@@ -48,6 +48,7 @@ export function streamHealth(info: unknown): StreamHealth {
 /** Never rejects. */
 export function readStreamHealth(store: NatsConnection, space: string): Promise<StreamHealth[]> {
   return Promise.all(
+    // Only the names are used, so the replica count does not matter.
     spaceStreams(space, { replicas: 1 }).map(({ name }) =>
       apiRequest(store, jsApi.streamInfo(name), `inspect stream ${name}`)
         .then(streamHealth)

@@ -1,4 +1,7 @@
-/** Metrics and logs for the record writer and consumer repair. Log lines are rate-limited and omit message contents. */
+/**
+ * Metrics and logs for the record writer, which stores the status reports of endpoint instances, and for the repair of
+ * consumers after a stream loses messages. Log lines are rate-limited and omit message contents.
+ */
 import type { Context } from "../../shared/daemon/lifecycle.ts";
 import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
 import { type RecordEvent, type RecordWriterHooks, RecordResult } from "./record-writer.ts";

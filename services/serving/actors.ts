@@ -27,6 +27,7 @@ export const actorReader =
 export const mayUse = ({ capabilities }: ActiveActor, endpoint: string): boolean =>
   capabilities.some((held) => containsCapability(held, endpoint));
 
+/** In a space with sign-in, the capabilities come from the actor's grant. */
 async function readGrantedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
   const [grant, head] = await Promise.all([
     readRow(ledger, "auth", actorKey.actor(who), ActorRow),
@@ -41,6 +42,7 @@ async function readGrantedActor(ledger: Ledger, who: Principal): Promise<ActiveA
     : undefined;
 }
 
+/** A static space stores no grants, so the capabilities come from the lifecycle's ACL row. */
 async function readMintedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
   const head = await readHead(ledger, who);
   if (head?.value.state !== "active") return undefined;

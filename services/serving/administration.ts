@@ -1,6 +1,8 @@
 /**
  * The operator's commands for services published over HTTP. Each change is appended to the service's log of inputs, so
  * the service's processor applies it in order with callers' commands.
+ *
+ * Stored records refer to services, principals and applications by number. `store.register` returns a name's number.
  */
 import { randomInt } from "node:crypto";
 import { backoffDelay } from "../../shared/async/backoff.ts";
@@ -45,7 +47,9 @@ export type Administration = {
   /** This daemon's principal. It calls the services' endpoints (applications) and reports timeouts. */
   readonly origin: string;
   readonly url: string;
+  /** The maximum number of inputs that one service may store. */
   readonly maxInputs: number;
+  /** Has this daemon try to start the service's processor now, because `publish` waits for the processor. */
   readonly onPublish: (name: string) => void;
 };
 
@@ -60,6 +64,7 @@ export function administrationHandlers(admin: Administration): HandlerTable {
       await apply(store, service, { kind: "retire", expectedRevision }, call);
       return describeService(admin, name, expectedRevision + 1);
     },
+    // Makes the outcome of one of `caller`'s operations unreadable.
     expire: async ({ name, caller, operation }, call) => {
       const { service } = await describeService(admin, name);
       const principal = await store.numberOf("principal", dotForm(caller));
@@ -93,6 +98,7 @@ async function describeService(
   const binding = configuration && (await store.binding(configuration.service, revision));
   if (configuration === undefined || binding === undefined) throw refuse("unknown_service");
   const { service } = configuration;
+  // `cursor` is the last input that the processor has handled. `slots` has one entry per pending operation.
   const { cursor, slots, inputs } = (await store.read(service, servingKey.active))?.value ?? NO_ACTIVITY;
   const oldest = await leaderNext(store.nc, store.stream, store.subjects.inputs(service), cursor + 1);
   return {
@@ -144,6 +150,7 @@ async function createService(
     // Random, so that a request signed for one installation is not valid in another.
     ingress: randomInt(1, 2 ** 48),
     service: await store.register("service", name),
+    // The processor accepts the operator's commands only from `administrator`, and timeouts only from `observer`.
     administrator: await store.register("principal", administrator),
     observer: await store.register("principal", origin),
   };
@@ -173,7 +180,10 @@ async function setPolicy(admin: Administration, args: PolicyArgs, call: CallCont
   return { revision, command, read, activeLimit, profile, ...missing };
 }
 
-/** Only an explicit key is bound to the actor's current lifecycle, so changing a quota cannot revive a revoked key. */
+/**
+ * A key given in the request is bound to the actor's current lifecycle. Otherwise the stored credential is kept as it
+ * is, so that changing a quota cannot revive a revoked key.
+ */
 function credentialFor(
   { caller, publicKey }: PolicyArgs,
   actor: ActiveActor | undefined,

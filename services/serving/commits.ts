@@ -10,7 +10,10 @@ import type { Operation } from "../../shared/protocol/serving/records.ts";
 import type { Stored } from "../../shared/protocol/serving/views.ts";
 import type { ServingStore } from "./store.ts";
 
-/** Lists the operations that a commit concerned, except newly admitted ones. `record` (hex) is set if it changed. */
+/**
+ * Lists the operations that a commit concerned, except those that it only admitted as pending. `service` is the
+ * service's numeric ID. `record` is the encoded operation, set only if it changed. `key` and `record` are in hex.
+ */
 const Announcement = z.object({
   service: z.number(),
   revision: z.number(),

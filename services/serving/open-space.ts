@@ -33,6 +33,7 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
   const store = new ServingStore(nc, createWriter({ nc }), space);
   void clearCacheOnReconnect(store);
   const readActor = actorReader(brokerLedgerStore(nc, store.writer, space), instance.mode);
+  // The principal from which applications receive their calls.
   const origin = dotForm(instance.me.principal);
 
   const holder = { holder: `${instance.me.uid}.${instance.incarnation.epoch}`, principal: origin };
@@ -43,6 +44,7 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
   scope.onClose(() => realms.delete(space));
 
   const admin = { store, readActor, origin, url, maxInputs, onPublish: processors.claim };
+  // Updates the metrics about once a minute.
   scope.onRenew(async () => telemetry.measured(await listServices(admin)));
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Serving,

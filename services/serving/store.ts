@@ -50,7 +50,10 @@ export class ServingStore {
     }
   }
 
-  /** Reads an operation or rejection, which may still be inside the `Active` record (`processor/state.ts`). */
+  /**
+   * Reads an operation or rejection. The processor first commits it inside the service's `Active` record, and copies it
+   * to its own key later (`processor/state.ts`).
+   */
   async readOutcome<T>(service: number, key: Key<T>): Promise<Stored<T> | undefined> {
     const copied = await this.read(service, key);
     const active = copied === undefined ? await this.read(service, servingKey.active) : undefined;
@@ -120,7 +123,7 @@ export class ServingStore {
     }
   }
 
-  /** Appends an input from the administrator, the observer or an application, and returns its position. */
+  /** Appends an unsigned input (an administrative change, a timeout or a reply), and returns its position. */
   async append(service: number, principal: number, command: Command): Promise<number> {
     const subject = this.subjects.input(service, { principal });
     return (await this.writer.append(this.stream, subject, encode(Command, command))).seq;

@@ -12,7 +12,7 @@ import { readTrustFile, trustPaths, writePrivate } from "../../shared/trust/fold
 export const AccountLimits = z.strictObject({
   /** For the store account. -1 uses the server's limit. */
   diskBytes: z.number().int().min(-1),
-  /** For the front account, where clients connect. */
+  /** For the front account, where clients connect. -1 means no limit. */
   connections: z.number().int().min(-1),
 });
 export type AccountLimits = z.infer<typeof AccountLimits>;

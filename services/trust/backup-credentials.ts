@@ -1,6 +1,6 @@
 /**
- * The trust program's part in backup and restore. It mints a single-use credential and copies the owner secret, from
- * which owner tokens are derived.
+ * The trust program's part in backup and restore. It mints a credential for each backup or restore and copies the owner
+ * secret, from which owner tokens are derived.
  *
  * A restore marks `restoring.json` as "writing" and creates keys and accounts. Once the data is written and verified,
  * it marks the file as "proved" and publishes the space, by writing the `space.json` files that let daemons open it.
@@ -46,7 +46,7 @@ const RestoreRecord = z.strictObject({
   /** Digest of the backup's manifest. */
   digest: z.string(),
   phase: z.enum(["writing", "proved"]),
-  /** User keys of this and any interrupted attempt. All are revoked once the restore is verified. */
+  /** Public nkeys of the credentials of this and any interrupted attempt. Revoked once the restore is verified. */
   users: z.array(z.string()),
 });
 type RestoreRecord = z.infer<typeof RestoreRecord>;
@@ -157,6 +157,7 @@ export async function mintBackupCredential(
     limits: { subs: 100, payload: -1 },
   });
   if (purpose === "backup") {
+    // `reads: false` means that this identity gets no read list.
     const entry = { ...holder.principal, uid, credentialId: user.publicKey, expires, reads: false };
     appendIssued(state, space, auth, nowSeconds, entry);
   } else {

@@ -1,6 +1,6 @@
 /**
  * Rotates the operator key and the system account's signing key. A server reads the keys that it trusts only at
- * startup, so the broker is restarted after each of the two steps.
+ * startup, so the broker is restarted after each of the two steps: `beginBrokerRotation` and `finishBrokerRotation`.
  *
  * Invariants
  * 1. Nothing is signed with the new operator key until every server trusts it.

@@ -22,6 +22,7 @@ import { existsSync } from "node:fs";
 import { z } from "zod";
 import { nextKeyFile } from "../../shared/trust/auth-folder.ts";
 
+/** `operator` signs accounts. `system` is the system account's identity key, and `systemSigner` signs its users. */
 export type BrokerTrust = {
   readonly operator: SigningKey;
   readonly system: SigningKey;
@@ -67,7 +68,7 @@ export function trustedKeys(jwt: string): string[] {
   return nats.signing_keys ?? [iss];
 }
 
-/** Returns the stored JWT, replacing it first if its issuer or claims are out of date. */
+/** Returns the stored JWT, which must pass `check`. It is replaced by `fresh` if their issuers or claims differ. */
 function updateJwt(path: string, fresh: string, check: (jwt: string) => string): string {
   const stored = readOrCreateFile(path, () => fresh, check);
   if (isDeepStrictEqual(claimsOf(stored), claimsOf(fresh))) return stored;

@@ -2,7 +2,8 @@
  * Creates a space's key folder for each daemon listed in `shared/trust/daemons.ts`.
  *
  * Invariants
- * 1. A daemon gets its own signing keys or none (`requester-trust.ts`), and never an account's identity key.
+ * 1. A daemon never gets an account's identity key. It gets either its own signing keys, or a credential with which to
+ *    request its working credentials (`requester-trust.ts`).
  * 2. Keys are generated once. Later runs change nothing, and reject damaged files.
  */
 import { join } from "node:path";
@@ -22,6 +23,7 @@ export function ensureKeyFolder(state: string, { space, ownerSecret }: SpaceTrus
   const path = (file: string): string => join(trustPaths(state).keys(daemon, space), file);
   const front = readOrCreateKey(path(KeyFile.FrontSigner), "account").publicKey;
   const store = readOrCreateKey(path(KeyFile.StoreSigner), "account").publicKey;
+  // Owner tokens (`u_…`), including that of the daemons themselves, are derived from this secret.
   ensureFileText(path(KeyFile.OwnerSecret), ownerSecret.toString("hex"));
   readOrCreateUid(path(KeyFile.Uid));
   return { front, store };

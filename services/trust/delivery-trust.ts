@@ -82,6 +82,7 @@ async function renewIfDue<Name extends SystemProfile>(
     uid,
     credentialId: user.publicKey,
     expires,
+    // A daemon gets no read list.
     reads: false,
   });
   writePrivate(path, formatCreds(jwt, user));

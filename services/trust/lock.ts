@@ -1,8 +1,8 @@
 /**
  * Serialises changes to a state directory's keys and accounts, even across containers.
  *
- * A revocation reads, extends, signs and pushes a list. Without the lock, the last push could omit a concurrent
- * revocation.
+ * A revocation reads an account's revocation list, extends it, then signs the account JWT and pushes it to the broker.
+ * Without the lock, the last push could omit a concurrent revocation.
  */
 import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
 import { withFileLock } from "../../shared/trust/file-lock.ts";
@@ -10,7 +10,7 @@ import { trustPaths } from "../../shared/trust/folder.ts";
 
 /** Longer than any healthy run. A revocation waits up to ten seconds for connections to close. */
 const WAIT_MS = 20_000;
-/** The initialiser runs the trust program several times for each space. */
+/** The container initialiser (`initialise.ts`) runs the trust program several times for each space. */
 const INITIALISER_WAIT_MS = 120_000;
 
 export function withTrustLock<T>(folder: string, run: () => Promise<T> | T): Promise<T> {

@@ -1,6 +1,7 @@
 /**
  * The trust program: a short-lived process, and the only one that reads the operator key. It is run by
- * the CLI, the launcher and the container initialiser. Every command takes `--state DIR`.
+ * the CLI, the launcher and the container initialiser. Every command takes `--state DIR`. The operator here is the NATS
+ * operator, whose key signs accounts, and the owner secret is the key from which a space derives its owner tokens.
  *
  * ```
  * init             --host H --port N [--monitor N] [--open]   create the operator and the broker's configuration
@@ -12,7 +13,7 @@
  * servers          --server URL                               print each server's limits
  * backup           --space S --folder DIR                     export the owner secret and mint a read credential
  * restore          --space S --server URL --folder DIR        create new keys and a write credential
- *                  --auth M --digest D
+ *                  --auth M --digest D                        (D is the digest of the backup's manifest)
  * restored         --space S --server URL --auth M            publish a verified restore
  * rotate           --space S --server URL                     add new keys
  * finish-rotation  --space S --server URL                     withdraw the old keys
@@ -157,7 +158,7 @@ async function rotate(options: Options): Promise<object> {
     const keys = await rotateSigners(stateDir, name, now, push);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
     const auth = authMode(undefined, storedAuthMode(stateDir, name));
-    // Reissue these with the new keys, or they would stop working when the rotation finishes.
+    // Delete these so that they are reissued below with the new keys, or they would fail once the rotation finishes.
     const { operatorCreds, sentinel } = trustPaths(stateDir);
     for (const path of [operatorCreds(name), sentinel(name)]) rmSync(path, { force: true });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
@@ -214,7 +215,7 @@ async function backup(options: Options): Promise<object> {
   };
 }
 
-/** Creates or reuses the keys and accounts to restore into. Phase `proved` means the data is already restored. */
+/** Creates or reuses the keys and accounts to restore into. Phase `proved` means the data is restored and verified. */
 async function restore(options: Options): Promise<object> {
   const stateDir = required(options, "state");
   const name = spaceToken(required(options, "space"));

@@ -25,7 +25,7 @@ export async function ensureCredentials(
   await ensureRequesterCredentials(state, trust, auth, nowSeconds);
 }
 
-/** Call it under the trust lock. Tries every space before it throws the first error. */
+/** The caller must hold `withTrustLock`. Tries every space before it throws the first error. */
 export async function renewSpaces(state: string, nowSeconds: number): Promise<void> {
   const errors: unknown[] = [];
   for (const space of listSpaces(state)) {

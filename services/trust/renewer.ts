@@ -1,4 +1,4 @@
-/** Keeps a container deployment's credential files renewed. It mounts every key, so its container has no network. */
+/** Renews a container deployment's credential files. Its container mounts every key, and so is given no network. */
 import { pause } from "../../shared/async/wait.ts";
 import { defineConfig, setting } from "../../shared/daemon/config.ts";
 import { runDaemon } from "../../shared/daemon/lifecycle.ts";

@@ -50,6 +50,7 @@ export async function ensureRequesterCredentials(
       expires,
       limits: DEFAULT_LIMITS.agent,
     });
+    // `reads` is false because a daemon has no read list.
     appendIssued(state, space, auth, nowSeconds, { ...who, uid, credentialId: user.publicKey, expires, reads: false });
     writePrivate(path, formatCreds(jwt, user));
   }

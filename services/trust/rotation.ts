@@ -1,5 +1,6 @@
 /**
- * Rotates a space's signing keys, callout encryption key and bearer key without downtime.
+ * Rotates a space's account signing keys, callout encryption key and bearer key (which signs bearer tokens) without
+ * downtime.
  *
  * `rotate` generates new keys, adds the signing keys to the accounts and installs them in the key folders. After the
  * daemons have restarted, `finish` withdraws the old signing keys and switches to the new callout and bearer keys.

@@ -29,7 +29,7 @@ export async function signSpaceAccounts(
   }));
 }
 
-/** Creates missing key folders. Returns the keys that the accounts must accept besides the provisioner's. */
+/** Creates missing key folders. Returns the signing keys that the accounts must accept besides the provisioner's. */
 function ensureSigners(stateDir: string, trust: SpaceTrust) {
   const daemons = signingDaemons(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
   const current = daemons.map((daemon) => ensureKeyFolder(stateDir, trust, daemon));

@@ -1,5 +1,5 @@
 /**
- * Manages one space's account keys, provisioner files, revocation list and the credential of the person who runs it.
+ * Manages one space's account keys, provisioner files, revocation list and the operator's credential.
  *
  * Invariants
  * 1. The accounts' identity keys stay in the space's trust folder. The provisioner gets only signing keys.
@@ -58,7 +58,7 @@ export function ensureSpaceTrust(state: string, space: string): SpaceTrust {
   return { space, keys, ownerSecret: readOrCreateSecret(join(provisionerFolder, ProvisionerFile.OwnerSecret)) };
 }
 
-/** Lets the provisioner open the space. Must be the last step of creating it. */
+/** Writes the files that let the provisioner start serving the space. Must be the last step of creating a space. */
 export function publishSpace(state: string, { space, keys }: SpaceTrust, auth: SpaceFile["auth"]): void {
   const { front, store } = keys;
   const file: SpaceFile = { v: 1, front: front.publicKey, store: store.publicKey, auth };

@@ -80,7 +80,7 @@ export type ServerFacts = ServerLimits & {
   readonly version: string;
   /** For each operator that the server loaded at startup, the keys that may sign accounts. */
   readonly operatorKeys: readonly (readonly string[])[];
-  /** Whether the feature flag `js_ack_fc_v2` is on. */
+  /** Whether the feature flag `js_ack_fc_v2` is on. It makes ack subjects longer than credentials permit. */
   readonly longAckSubjects: boolean;
   /** Used and maximum storage in bytes, and the fsync interval. Absent without JetStream. */
   readonly store?: { readonly used: number; readonly most: number; readonly syncSeconds: number };

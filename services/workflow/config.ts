@@ -3,6 +3,7 @@ import { setting } from "../../shared/daemon/config.ts";
 import { wholeNumber } from "../../shared/daemon/settings.ts";
 import { defineServiceConfig } from "../../shared/service/config.ts";
 
+/** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
 
 export const workflowConfig = defineServiceConfig("workflow", DEFAULT_LIMITS, {

@@ -12,8 +12,11 @@ import type { Watcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
 
 export type HostSettings = {
+  /** Maximum runs that this host has in memory at once. Further runs are queued. */
   readonly maxLoaded: number;
+  /** Maximum unfinished runs in the space. */
   readonly maxRuns: number;
+  /** How long a run may wait before it is unloaded from memory. */
   readonly unloadMs: number;
   /** 0 keeps finished runs. */
   readonly retentionDays: number;
@@ -33,6 +36,7 @@ export type HostContext = {
   readonly now: () => number;
   readonly store: Store;
   readonly table: RunTable;
+  /** Reports when the condition that a run waits for holds. */
   readonly watcher: Watcher;
   readonly telemetry: Telemetry;
   readonly identities: RunIdentities;

@@ -128,7 +128,7 @@ async function reopenAfterRollback(scope: SpaceScope, { store, table, stopping }
   }
 }
 
-/** Repeats `task` until the space closes. Each call returns when the next is due. */
+/** Repeats `task` until the space closes. Its result says when to run it again: at a time, or on a watched message. */
 function repeat({ stopping, watcher, telemetry }: HostContext, action: string, task: () => Promise<Wake>): void {
   const loop = async (): Promise<void> => {
     while (!stopping.aborted) {

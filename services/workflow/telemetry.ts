@@ -16,6 +16,7 @@ export type Telemetry = {
   readonly stepEnded: (result: string) => void;
   /** `action` completes the sentence "Could not …". */
   readonly fault: (action: string, error: unknown, runId?: string) => void;
+  /** Reports the numbers of runs by state, in the whole space and on this host. */
   readonly counted: (inSpace: Counts, onHost: Counts) => void;
 };
 

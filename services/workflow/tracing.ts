@@ -16,7 +16,10 @@ export function beginRunSpan(parent: string | undefined): RunRow["trace"] {
   return traceparent === undefined ? undefined : { traceparent, parent };
 }
 
-/** Returns the call options that make a request a child of the step's span. */
+/**
+ * Returns the call options that make a request a child of the step's span. That span's id is a hash of `requestId`, so
+ * every host derives the same one.
+ */
 export function stepTrace({ trace }: RunRow, requestId: string): { readonly traceparent?: string } {
   if (trace === undefined) return {};
   const spanId = hash("sha256", requestId).slice(0, 16);

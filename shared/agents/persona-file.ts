@@ -47,7 +47,7 @@ export function parsePersonaDraft(text: string, file: string): { draft: PersonaD
   return { draft: { ...fields, name: fields.name ?? name, instructions: instructions.trim() }, yaml };
 }
 
-/** Validates the known fields at `path`, and collects other scalars as metadata. */
+/** Validates the known fields at `path`, and collects other scalars (all strings in a `YamlFile`) as metadata. */
 export function parsePersonaFields(
   given: Readonly<Record<string, unknown>>,
   yaml: YamlFile,

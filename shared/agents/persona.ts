@@ -59,9 +59,11 @@ export const PersonaFields = z
   .object({
     name: Name,
     role: Name,
+    /** Like `description` and `tags`, describes the agent to other actors. */
     kind: Text,
     description: Text,
     tags: listOf(Text),
+    /** Channels that the agent joins. `allowSubscribe` lists those that it may read. */
     subscribe: Channels,
     allowSubscribe: Channels,
     allowPublish: Channels,
@@ -71,10 +73,12 @@ export const PersonaFields = z
     muted: Channels,
     agent: z.enum(PRESET_NAMES, `expected one of ${PRESET_NAMES.join(", ")}`),
     model: Text,
+    /** Passed to the agent program, like `model`. */
     variant: Text,
     /** Extra options of the agent program, by name. */
     launchOptions: z.record(Text, z.union([z.string(), z.number(), z.boolean()]).transform(String)),
     capabilities: listOf(Text),
+    /** The only owner who may spawn the agent. By default, anyone may. */
     owner: Text,
     command: z.preprocess(
       (value) => (typeof value === "string" && !/\s/.test(value) ? [value] : value),
@@ -83,6 +87,7 @@ export const PersonaFields = z
     /** Names of the manager's environment variables to pass on. */
     env: listOf(z.string().regex(/^[A-Za-z_]\w{0,127}$/, "list the names of variables, without values")),
     cwd: Text,
+    /** What happens when the agent asks to use a tool. `ask` asks a person. */
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),

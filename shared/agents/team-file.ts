@@ -64,7 +64,7 @@ export function readTeamFile(file: string): Team {
   return { space, personas, warnings: [...new Set(yaml.warnings)] };
 }
 
-/** Applies an agent's entry to its persona file. The file is optional if the entry names an agent program. */
+/** Applies an agent's entry to its persona file. The file is optional if the entry sets `agent` and no `persona`. */
 function readAgent(yaml: YamlFile, folder: string, name: string, entry: unknown): PersonaDraft {
   const path = ["agents", name];
   const given = typeof entry === "string" ? { persona: entry } : omitEmpty(yaml.parse(Fields, entry ?? {}, path));

@@ -92,6 +92,7 @@ async function retireHead(
 export async function writeLists({ ledger, plan, now }: AuthorityOptions): Promise<WrittenLists> {
   const written: { before: number; after: number }[] = [];
   for (const enrolment of [...plan.enrolled.values()].toSorted((a, b) => a.aclSeq - b.aclSeq)) {
+    // In a static space this credential ID is a placeholder, which the first mint replaces (see `adoptRestored`).
     const row: AclRow = { ...enrolment.acl, credential: rootCredentialId(enrolment.uid, 1), at: now() };
     const after = await ledger.create("acl", ledgerKey.acl(enrolment.principal, enrolment.uid), row);
     written.push({ before: enrolment.aclSeq, after });
@@ -99,7 +100,10 @@ export async function writeLists({ ledger, plan, now }: AuthorityOptions): Promi
   return written;
 }
 
-/** Restores actor grants. An actor that is neither re-enrolled nor revoked gets a new UID for its next sign-in. */
+/**
+ * Restores actor grants and returns their number. An enrolled actor gets the new UID from the plan, a revoked one keeps
+ * its old UID, and any other gets a new UID for its next sign-in.
+ */
 export async function writeActors(options: AuthorityOptions): Promise<number> {
   const { ledger, plan, random, now } = options;
   const uids = new Map(

@@ -34,7 +34,10 @@ export async function* endpointStateRows(nc: NatsConnection, space: string): Asy
   }
 }
 
-/** Updates what a restore invalidates: the spec revision that a status observed, and the UID of a checkpoint's holder. */
+/**
+ * Updates what a restore invalidates. Rows get new KV revisions, so a status row's `observedSpecRevision` is reset.
+ * Actors get new lifecycle UIDs, so a checkpoint's holder is replaced by its new lifecycle.
+ */
 export function restoredRow(plan: Plan, key: string, value: object): object {
   if ("observedSpecRevision" in value) return { ...value, observedSpecRevision: 0 };
   const holder = key.startsWith("cp.") ? CheckpointSpec.safeParse(value).data?.holder : undefined;

@@ -3,8 +3,10 @@
  * submissions and progress events are not saved.
  *
  * Invariants
- * 1. An enrolled actor's goals move to its new lifecycle, so it can read them and a resubmission is still a duplicate.
- * 2. Nothing runs again. Work that was open at the backup may have finished since, so it ends as `uncertain`.
+ * 1. If the restore enrols an actor under a new lifecycle, its goals move there, so that it can read them and a
+ *    resubmission is still a duplicate.
+ * 2. Nothing runs again. Work that was open at the backup may have finished since, so it ends as `uncertain`. A command
+ *    that is neither an action nor a pool item has no such state, and ends as `ran` with an error.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";

@@ -77,6 +77,7 @@ export async function retryWhileLeaderless<T>(read: () => Promise<T>): Promise<T
 /** These headers are instructions to the broker and must not be published again. */
 const CONTROL_HEADER = /^nats-/i;
 
+/** Converts a stored message to its form in a backup. */
 export function lineOf({ seq, timeMs, subject, headers, data }: StoredEntry): Line {
   const retained = headers === undefined ? [] : headerLines(headers);
   return {

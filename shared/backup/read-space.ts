@@ -1,8 +1,9 @@
 /**
  * Backs up a running space.
  *
- * Writes continue meanwhile, so data is saved in this order: consumers, memberships, fan-out markers, members' copies
- * of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), settings, read lists, ledger.
+ * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, consumers, memberships,
+ * fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
+ * settings, read lists, ledger.
  *
  * Invariants
  * 1. Consumer positions are saved before messages. A message acknowledged in between is redelivered; none is skipped.
@@ -55,7 +56,7 @@ import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
 export type BackupOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
-  /** Created by `beginFolder`. Must already contain the owner secret. */
+  /** Created by `beginFolder`. Must already contain the owner secret, from which owner tokens are derived. */
   readonly folder: string;
   readonly brokerVersion: string;
   readonly now: () => number;
@@ -85,12 +86,12 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     return file;
   };
   await write(SERVING_FILE, servingLines(nc, space));
-  // Save runs before posts, so that the saved posts reach the sequence from which each waiting step reads.
+  // A waiting step reads posts from a stored sequence. Save runs first, so that the saved posts reach that sequence.
   await write(WORKFLOWS_FILE, workflowLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));
-  // Use the groups in effect, which differ from the setting while a change is pending.
+  // Use the number of member groups in effect, which differs from the setting while a change to it is pending.
   const markers = await retryWhileLeaderless(() => currentMarkers(nc, space, () => Promise.resolve(settings.groups)));
   await write(MARKERS, markerLines(markers));
   for (const part of ["dlv", "chat", "dm", "task"] as const) {

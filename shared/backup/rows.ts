@@ -9,10 +9,11 @@ import { jsApi, kvKey } from "../protocol/base/broker-subjects.ts";
 import { bucketStream } from "../protocol/base/names.ts";
 import { retryWhileLeaderless } from "./messages.ts";
 
+/** How many rows are read concurrently. */
 const WINDOW = 64;
 const LIST_TIMEOUT_MS = 30_000;
 
-/** Yields once each matching row that exists throughout the read. */
+/** Every matching row that exists throughout the read is yielded exactly once. */
 export async function* currentRows(nc: NatsConnection, bucket: string, filter: string): AsyncGenerator<StoredEntry> {
   const stream = bucketStream(bucket);
   const subjects = await listSubjects(nc, stream, kvKey(bucket, filter));

@@ -48,6 +48,7 @@ export async function restoreServing(
   const spec = specs.find(({ name }) => name === spaceNames(space).srv);
   if (spec === undefined || !files.some(({ name, lines }) => name === SERVING_FILE && lines > 0)) return;
   const saved = digestMessages(savedMessages(folder));
+  // `lastSeq: 0` ends the stream at the last saved message, with no gap after it.
   await recreateStream(
     { nc, spec, maxPerSubject: -1, lastSeq: 0, gapSubject: servingSubjects(space).gap },
     saved.messages,

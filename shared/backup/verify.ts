@@ -27,6 +27,7 @@ export type VerifyRestoreOptions = {
   readonly manifest: Manifest;
   readonly specs: readonly StreamSpec[];
   readonly plan: Plan;
+  /** What the restore wrote: a digest of each stream's messages and, below, two row counts. */
   readonly written: Readonly<Record<Content, StreamDigest>>;
   readonly channels: number;
   readonly memberships: number;
@@ -92,6 +93,7 @@ async function* readBack(
   firstSeq: number,
   lastSeq: number,
 ): AsyncGenerator<RestoredMessage> {
+  // Fan-out markers are restored separately, so the digest does not cover them.
   const markers = spaceSubjects(space).dlvMarkers.slice(0, -1);
   for await (const entry of storedMessages(nc, stream, Math.max(1, firstSeq), lastSeq)) {
     if (entry.subject.startsWith(markers)) continue;

@@ -2,7 +2,7 @@
  * Converts broker and nats.js errors to `CotalError`s.
  *
  * Invariants
- * 1. Errors are classified by class and number, never by message, because messages change between releases.
+ * 1. Errors are classified by JavaScript class and error number, never by message, which can change between releases.
  * 2. A rejection has the outcome "not executed". A timeout or lost connection has the outcome "unknown" (§13.3).
  * 3. The server's description of a failed compare-and-set is dropped. It contains the last sequence of a subject that
  *    may belong to someone else.
@@ -43,7 +43,7 @@ export const ApiCode = {
   ConsumerExists: 10148,
 } as const;
 
-/** Maps JetStream error numbers to our codes. Other numbers are mapped by status. */
+/** Maps JetStream error numbers to our codes. Other numbers are mapped by their HTTP-style status. */
 const BY_NUMBER: ReadonlyMap<number, ErrorCode> = new Map(
   (
     [

@@ -28,7 +28,8 @@ const BLOCK_END_BYTES = 4;
 const CARRIAGE_RETURN = 13;
 
 /**
- * Recognises the usual header block without decoding it, because decoding is a fifth of the cost of receiving a post.
+ * Whether `Nats-Msg-Id` is the only header, as is usual: its line must run up to the CRLF CRLF that ends the block.
+ * This avoids decoding the headers, which is a fifth of the cost of receiving a post.
  * `_rdata` is the private field in which nats.js keeps the headers and payload. If it is missing, the result is false.
  */
 function hasOnlyMessageId({ _rdata: raw, data }: Msg & { readonly _rdata?: Uint8Array }): boolean {

@@ -3,7 +3,7 @@
  * bindings, which pino's formatters skip.
  *
  * Invariants
- * 1. Every line passes through both `scrub` and `redactText`.
+ * 1. Every line passes through both `scrub`, which redacts its fields, and `redactText`, which redacts the final JSON.
  * 2. Messages are fixed text. Variable data goes in fields.
  * 3. Writes are synchronous, so the last line before an exit is never lost.
  */

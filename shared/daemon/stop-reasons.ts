@@ -17,9 +17,11 @@ export type Stops = {
   readonly request: (reason: StopReason) => void;
   /** Whether an exception went uncaught, before the drain or during it. */
   readonly uncaught: () => boolean;
+  /** Removes the process listeners. */
   readonly off: () => void;
 };
 
+/** With `parentIpc`, the daemon also stops when its parent process closes the IPC channel. */
 export function watchStops(host: Host, log: Log, parentIpc: boolean): Stops {
   const { promise, resolve } = deferred<StopReason>();
   const limited = limitRepeats(log, { now: host.now });

@@ -56,8 +56,9 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
   /** Runs before every handler, with parsed arguments. Throw to reject the request. */
   readonly guard?: Guard;
-  /** Maximum concurrent requests (default 256). `perCaller` sets the maximum for one caller (default 32). */
+  /** Maximum concurrent requests (default 256). */
   readonly concurrency?: number;
+  /** Maximum concurrent requests from one caller (default 32). */
   readonly perCaller?: number;
   /** Maximum goals that run at once (default 256). Waiting goals do not count. */
   readonly maxGoals?: number;
@@ -92,7 +93,10 @@ const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
 const RENEW_AT = { from: 0.45, spread: 0.1 } as const;
 const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
 
-/** Connects, registers the endpoint and resolves once it is serving. Without `service`, the actor needs `serve`. */
+/**
+ * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
+ * `hosted.service` is set.
+ */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);

@@ -20,11 +20,11 @@ import { AuthzMode, type Caller, EndpointName } from "../protocol/endpoint/gramm
 import type { ServiceView } from "../protocol/user-services/contract.ts";
 
 export type TrustedViewOptions = {
-  /** Calls as the hosting actor, because the instance's own credential cannot send requests. */
+  /** Calls as the actor that hosts the endpoint, because the instance's own credential cannot send requests. */
   readonly call: Call;
   readonly endpoint: string;
   readonly contract: Pick<Contract, "commands">;
-  /** Replaces the `caller-view` command. */
+  /** Used instead of the provisioner's `caller-view` command. A user-owned service sets it. */
   readonly read?: (caller: CallerViewArgs["caller"]) => Promise<ServiceView>;
   /** Timeout of one lookup. */
   readonly deadlineMs?: number;
@@ -34,6 +34,7 @@ export type TrustedViewOptions = {
   readonly now?: () => number;
 };
 
+/** Resolves to `undefined` if the view is unavailable (invariants 2 and 4), or too many lookups are running. */
 export type ViewOf = (caller: Caller) => Promise<TrustedView | undefined>;
 
 const DEADLINE_MS = 2000;
@@ -107,6 +108,7 @@ function viewFromCapabilities(
     admits: (command, mode) => {
       const document = contract.commands.get(command)?.document;
       if (document === undefined || (mode !== undefined && !ALLOWED_MODES.has(mode))) return false;
+      // The owner of a user-owned service can allow commands without a capability.
       if (commands.includes(command)) return true;
       return granted.some((capability) => grantsCommand(capability, { command, capability: document.capability }));
     },

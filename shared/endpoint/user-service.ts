@@ -29,6 +29,7 @@ type Hosted = {
 
 export type ApprovedService = {
   readonly register: (request: object, deadlineMs: number) => Promise<RegisterAnswer>;
+  /** `view` looks up which commands a caller may use, and `guard` rejects a call to any other. */
   readonly checks: { readonly view: ViewOf; readonly guard: Guard };
 };
 

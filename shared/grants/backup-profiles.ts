@@ -1,5 +1,6 @@
 /**
- * NATS permissions for backup and restore. Each credential is minted for one run and works only in the store account.
+ * NATS permissions for backup and restore. Each credential is minted for one backup or restore, and works only in the
+ * store account.
  *
  * The streams hold posts (`chat`), direct messages (`dm`), role requests (`task`), members' copies of posts (`dlv`) and
  * Serving data (`srv`).
@@ -66,6 +67,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
     ...messageStreams.map((stream) => pub(store, jsApi.streamPurge(stream), "reproduce sequence gaps")),
     ...[chat, dm, dlv].map((stream) => pub(store, jsApi.streamUpdate(stream), "§8 history limits")),
     ...readableStreams.map((stream) => pub(store, jsApi.messageGet(stream), "verify restored data")),
+    // `inst` subjects carry direct messages, and `svc` subjects carry role requests.
     ...[subjects.chatAll, subjects.instAll, subjects.svcAll, subjects.dlvAll, subjects.dlvMarkers].map((subject) =>
       pub(store, subject, "restore messages"),
     ),

@@ -94,6 +94,7 @@ function describeRow(scope: HolderScope): Row {
   return pub(front, endpointSubjects(scope.space).oneGrant("*", DESCRIBE, scope.holder), "§13.9 describe any endpoint");
 }
 
+/** Allows calling each command on any one instance of `endpoint`. `why` documents the permission. */
 function commandRows(
   scope: HolderScope,
   commands: readonly string[],
@@ -179,6 +180,7 @@ function capabilityRows({ space, holder }: HolderScope, granted: GrantedCommand)
   }
   const ep = endpointSubjects(space);
   if (granted.journal === true) {
+    // One target per grantable mode. `[undefined]` stands for a command that takes no target.
     const targets = modes?.flatMap((mode) => TARGETS[mode]?.(holder.principal.owner) ?? []) ?? [undefined];
     return targets.flatMap((target) => submitterRows({ space, holder }, endpoint, [command], target));
   }
@@ -249,6 +251,7 @@ export function operatorRows(scope: HolderScope): Row[] {
   ];
 }
 
+/** The `probe` profile, which only runs the provisioner's space checks. It is unrelated to liveness probes. */
 export function probeRows(scope: HolderScope): Row[] {
   return [...callerRows(scope), ...commandRows(scope, [ProvisionerCommand.Check], "run space checks")];
 }

@@ -43,7 +43,9 @@ export const AuthCommand = {
   RetireLifecycle: "retire-lifecycle",
   TakeoverLifecycle: "takeover-lifecycle",
   OperationList: "operation-list",
+  /** Records in the ledger the credentials that a daemon has minted for itself. */
   DaemonEnter: "daemon-enter",
+  /** Ledger writes for endpoint names and instances. Unrelated to Serving (signed commands over HTTP). */
   Serving: "serving",
   InstanceLogin: "instance-login",
   Enrol: "enrol",
@@ -76,6 +78,7 @@ export const DeliveryCommand = {
   AclSwept: "acl-swept",
   Pending: "pending",
   GroupsShow: "groups-show",
+  /** Returns the delivery status of the caller's inbox or sent messages. */
   Proof: "proof",
   Members: "members",
   ReloadCreds: "reload-creds",
@@ -231,7 +234,7 @@ export const DEPLOYER_COMMANDS: readonly ProvisionerCommand[] = [
   ProvisionerCommand.Check,
 ];
 
-/** Manager commands by the scope that grants them (§9). `spawn` deliberately omits the `slots` command. */
+/** Manager commands by the scope that grants them (§9). The specification's `slots` is omitted on purpose. */
 export const MANAGER_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   [Scope.Spawn, ["spawn", "status", "models", "resolve-cwd", "ps"]],
 ]);

@@ -381,7 +381,7 @@ export function authServerRows(scope: ServeScope): Row[] {
   ];
 }
 
-/** Grants for an auth edge, which requests ledger writes from the holder of the authority plane. */
+/** Grants for an auth edge, which asks the process that holds the authority plane to write ledger rows for it. */
 export function authEdgeRows(scope: HolderScope): Row[] {
   return [
     inbox(front, scope),
@@ -391,6 +391,7 @@ export function authEdgeRows(scope: HolderScope): Row[] {
   ];
 }
 
+/** Allows asking the authority plane to enrol an actor or open a chat session. */
 function edgeCallRows({ space, holder }: HolderScope): Row[] {
   const ep = endpointSubjects(space);
   return EDGE_COMMANDS.map((command) =>
@@ -540,7 +541,7 @@ export function daemonBootstrapRows(scope: HolderScope): Row[] {
   ];
 }
 
-/** Allows a daemon only to request ledger writes from the auth service. */
+/** Grants for the short-lived connection on which a daemon asks the auth service to write ledger rows for it. */
 export function registrarRows(scope: HolderScope): Row[] {
   const ep = endpointSubjects(scope.space);
   return [

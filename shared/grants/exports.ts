@@ -2,8 +2,8 @@
  * Cross-account exports: from a space's store account to its front account, and from the system account to every store.
  *
  * Clients reach streams only through these exports: publishes, single pulls from their own consumers, and acks. Never
- * export INFO, CREATE, UPDATE, DELETE, PURGE or a get. The broker sends replies to any subject the requester picks, and
- * JetStream would execute a reply that reached one of those API subjects.
+ * export JetStream's INFO, CREATE, UPDATE, DELETE, PURGE or message-get subjects. The broker sends replies to any
+ * subject the requester picks, and JetStream would execute a reply that reached one of those API subjects.
  */
 import { jsAck, jsApi, kvAll, objectChunks, objectMeta, sys } from "../protocol/base/broker-subjects.ts";
 import { spaceNames } from "../protocol/base/names.ts";

@@ -7,7 +7,7 @@ import { FEED_DUTY, bucketStream, leaseKey, spaceNames } from "../protocol/base/
 import type { HolderScope } from "./client-profiles.ts";
 import { Account, type Row, pub, sub } from "./row.ts";
 
-/** Names the front account whose subscriptions the holder may list. */
+/** Names the front account whose subscriptions the holder may list. Unrelated to the `observer` client profile. */
 export type ObserverScope = HolderScope & { readonly frontAccount: string };
 
 const { Store, System } = Account;

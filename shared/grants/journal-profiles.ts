@@ -60,7 +60,7 @@ export function executorRows({ space, endpoint, instanceId, epoch }: journal.Exe
   ];
 }
 
-/** Grants for the provisioner's journal connections. */
+/** Permissions for the canonicalizer: the part of the provisioner that decides on submissions and stores results. */
 export function canonicalizerRows(
   scope: Holder & { readonly inboxNonce: string; readonly instanceId: string; readonly epoch: number },
 ): Row[] {

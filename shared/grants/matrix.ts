@@ -1,5 +1,5 @@
 /**
- * The profile matrix: every credential profile of a space, in one table (§9).
+ * The profile matrix: every credential profile of a space, in one table (§9). A row is one permission of a profile.
  *
  * Invariants
  * 1. Default deny: a credential can do only what its rows allow. No profile allows everything.

@@ -30,6 +30,7 @@ export function poolOwnerRows(space: string): Row[] {
     jsApi.messageGet(epw),
     jsApi.messageDelete(epw),
   ];
+  // A `reserved` row lists the submissions that count against a pool's capacity while they are being decided.
   const rows = [recordFilter("lease", "status"), recordFilter("reserved")].map((key) => kvKey(bucket.records, key));
   return [
     ...workerCommandFilters(space).map((filter) => queueSub(front, filter, JOURNAL_QUEUE, "§13.5 answer workers")),

@@ -23,7 +23,7 @@ export const REMOTE_COMMANDS: readonly string[] = ["relay", "remote-list", "remo
 const callRows = ({ space, holder }: HolderScope, endpoint: string, commands: readonly string[], why: string): Row[] =>
   commands.map((command) => pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), why));
 
-/** For a platform's manager, which runs no agents and only answers the space's own managers. */
+/** For a hosting platform's manager, which runs no agents and only answers the space's own managers. */
 export function controlManagerRows({ space, holder, inboxNonce, instanceId, epoch }: RemoteManagerScope): Row[] {
   const ep = endpointSubjects(space);
   return [

@@ -56,6 +56,7 @@ export function stateRecordRows(space: string): Row[] {
   );
 }
 
+/** The `state-writer` profile, with which the provisioner writes these records and runs checkpoints and timers. */
 export function stateWriterRows({ space, holder, inboxNonce }: HolderScope): Row[] {
   const { bucket, epf, ept, eptRequest } = spaceNames(space);
   const subjects = spaceSubjects(space);

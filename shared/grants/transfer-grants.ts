@@ -1,4 +1,4 @@
-/** NATS permissions for transferring transcripts (§8). The uploader's are in `view-profiles.ts`. */
+/** NATS permissions for transferring transcripts (§8). The uploader's permissions are in `view-profiles.ts`. */
 import { inboxGrant, jsApi } from "../protocol/base/broker-subjects.ts";
 import { objectStream, transferBucket } from "../protocol/base/names.ts";
 import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
@@ -18,12 +18,15 @@ function bucketRows(scope: TransferBucketScope, apis: readonly ((stream: string)
   ];
 }
 
+/** For the short-lived credential with which the provisioner creates a manager's bucket. */
 export const transferCreatorRows = (scope: TransferBucketScope): Row[] =>
   bucketRows(scope, [jsApi.streamCreate], "§8 create one transfer bucket");
 
+/** For the short-lived credential with which a manager reads its bucket. */
 export const transferReaderRows = (scope: TransferBucketScope): Row[] =>
   bucketRows(scope, [jsApi.messageGet, jsApi.streamPurge], "§8 read and remove one bucket's transfers");
 
+/** For an actor with the `admin` capability. */
 export const transferCallerRows = ({ space, holder }: HolderScope): Row[] => [
   pub(
     front,
@@ -32,6 +35,7 @@ export const transferCallerRows = ({ space, holder }: HolderScope): Row[] => [
   ),
 ];
 
+/** For a manager's own credential. */
 export const transferManagerRows = ({ space, holder }: HolderScope): Row[] => [
   pub(
     front,

@@ -1,4 +1,4 @@
-/** Turns problems into diagnostics with a position, a code frame and a fix. */
+/** Turns problems in a workflow into diagnostics with a position, a code frame (source excerpt) and a fix. */
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
 import { CODES, type Code } from "./codes.ts";
 import { LIMITS } from "./limits.ts";
@@ -8,6 +8,7 @@ import type { Diagnostic } from "./types.ts";
 export type Position = { readonly line: number; readonly column: number };
 export type SourceFile = { readonly file: string; readonly source: string };
 
+/** `message` and `fix` default to the code's entry in `CODES`. */
 export type Problem = {
   readonly code: Code;
   readonly message?: string | undefined;
@@ -25,6 +26,7 @@ export function truncate(text: string, length: number = LIMITS.messageLength): s
 export function diagnose({ file, source }: SourceFile, { code, message, fix, at, step }: Problem): Diagnostic {
   return {
     code,
+    // The only warning: branches given as an array, and so identified by position.
     severity: code === "L3023" ? "warning" : "error",
     message: truncate(message ?? CODES[code][0]),
     fix: fix ?? CODES[code][1],

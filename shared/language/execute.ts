@@ -28,7 +28,10 @@ export function execute(program: Program, run: RunState, host: Host): Execution 
   };
 }
 
-/** Replays a journal without performing anything. `result` is undefined if the program would go on to an effect. */
+/**
+ * Replays a journal without performing anything. `result` is undefined if the program would go on to an effect.
+ * `enterLosers` also replays the branches that a settled scope cancelled, such as the losers of a race.
+ */
 export async function dryWalk(
   program: Program,
   run: RunState,

@@ -1,4 +1,7 @@
-/** Reads a run's journal together with a program: for a timeline, a migration or a fork. */
+/**
+ * Replays a run's journal against a program without performing effects (`dryWalk`), to build a timeline or to plan a
+ * migration or fork. The `L5…` error codes are explained in `codes.ts`.
+ */
 import { isObject } from "../protocol/base/json.ts";
 import type { Code } from "./codes.ts";
 import { LanguageError, diagnose } from "./diagnostics.ts";
@@ -17,7 +20,8 @@ import type {
 } from "./types.ts";
 
 const SCOPE_KINDS = new Set(["parallel", "race", "fanOut"]);
-// An orphan is a recorded step that a migration's new program does not reach. These kinds never block a migration.
+// An orphan is a recorded step that a migration's new program does not reach. The kinds in these two sets
+// never block a migration. They differ only in the verdict that the plan reports.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask"]);
 const KEPT_ORPHANS = new Set(["turn", "call", "post"]);
 
@@ -44,10 +48,12 @@ export async function planMigration(
   const orphans: Orphan[] = [];
   let consumedThrough = -1;
   for (const [key, entry] of foldJournal(run.journal)) {
+    // `skipped` holds the paths that need no replay, such as the losers of a race. Their steps are not orphans.
     if (reached.has(key) || withAncestors(key).some((path) => skipped.has(path))) {
       consumedThrough = Math.max(consumedThrough, entry.seq);
       continue;
     }
+    // An earlier migration has already cancelled this step.
     if (entry.dropped) continue;
     const code = orphanError(entry, options.carried?.includes(key) ?? false);
     if (code === undefined) {
@@ -86,6 +92,7 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   if (cut < 0) throw error("L5017", stepKey);
   const prefix = parent.journal.slice(0, cut);
   const { reached, result } = await dryWalk(program, { ...parent, journal: prefix }, true);
+  // `released`: the replay stopped early, for example because the program does not match the journal.
   if (result?.state === "released") throw new LanguageError(result.error);
   const journal: JournalEntry[] = [];
   const adopted: AgentHandle[] = [];

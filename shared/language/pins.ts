@@ -1,4 +1,7 @@
-/** Resolves a run's pins, and checks them on resume. */
+/**
+ * Resolves a run's pins (the seed, start time and limits that are fixed when it starts), and checks them on resume.
+ * The `L…` error codes are defined in `codes.ts`.
+ */
 import { LanguageError, type Problem, diagnose } from "./diagnostics.ts";
 import type { Pins } from "./types.ts";
 

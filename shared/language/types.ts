@@ -3,6 +3,7 @@
  *
  * The engine decides everything that needs no I/O: keys, replay, scopes, `waitUntil`, `ask` attempts, checkpoint
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
+ * Codes such as L4002 are defined in `codes.ts`.
  */
 import type { Json } from "../protocol/base/canonical.ts";
 
@@ -68,6 +69,7 @@ export type EffectInputs = {
     join?: string[];
     permits?: { turns?: number; wallClock?: number };
     supervise?: Json;
+    /** Accepted for compatibility. It has no effect. */
     events?: Json;
     onFork?: "respawn" | "adopt";
   };
@@ -87,9 +89,9 @@ export type EffectInputs = {
   sleep: { duration: number };
   /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, at }` (down), or null at `dueAt`. */
   wait: { event: WaitEvent; timeout?: number };
-  /** Result: null. */
+  /** Shows `fact` to the agents, as a notice at their next turn. Result: null. */
   notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
-  /** Result: null. */
+  /** Declares that the run will wait for `down(agent)`. Result: null. */
   monitor: { agent: string };
   /** Joins the members to a channel. Result: `{ channel }`. The engine calls `Host.cancel` to close it. */
   conclave: { members: string[]; channel?: string };
@@ -112,6 +114,7 @@ export type EffectRequest<K extends EffectKind = EffectKind> = {
   [Kind in K]: {
     readonly kind: Kind;
     readonly input: EffectInputs[Kind];
+    /** Identifies the step within its run, such as `/parallel:checks#0/b:lint/turn:fix#2`. */
     readonly key: string;
     /** The step's name, or an empty string. */
     readonly name: string;
@@ -143,9 +146,11 @@ export type JournalEntry = {
   /** The order in which steps began. All entries of a step have the same number. */
   readonly seq: number;
   readonly run: string;
+  /** The path of the branch that contains the step. The step's key begins with it. */
   readonly scope: string;
   readonly kind: string;
   readonly name: string;
+  /** How many steps of this kind and name came earlier in the branch. */
   readonly occurrence: number;
   readonly inputHash: string;
   readonly requestId?: string;
@@ -161,13 +166,15 @@ export type JournalEntry = {
   readonly cancel?: { readonly winner: string; readonly losers: readonly string[] };
   /** A hash of the source of a race's losing branches. */
   readonly branchDigest?: string;
+  /** The keys of a scope's branches. */
   readonly branches?: readonly string[];
+  /** Marks a conclave that has been closed. */
   readonly closed?: boolean;
   readonly startedAt: number;
   readonly endedAt?: number;
   /** The source line. This and the following fields extend the specification's format; other readers ignore them. */
   readonly line?: number;
-  /** On a spawn that a fork repeats: the parent's handle and time, which the program continues to see. */
+  /** On a spawn that a fork repeats: the original run's handle and time, which the program continues to see. */
   readonly inherited?: { readonly result: Json; readonly endedAt: number };
   /** Marks a step that a migration cancelled. If the new program reaches it later, it starts again. */
   readonly dropped?: boolean;
@@ -229,7 +236,7 @@ export type Execution = {
   waiting(): readonly EffectRequest[] | undefined;
   /** Stops at once with L5012 and appends nothing more. Use it to unload a run or to shut down. */
   release(): void;
-  /** Cancels and records every open step. Called right after `execute`, it replays the run and performs nothing. */
+  /** Cancels and records every open step. If called right after `execute`, the run replays and performs nothing. */
   cancel(): void;
 };
 
@@ -245,6 +252,10 @@ export type StepView = {
 export type Orphan = {
   readonly key: string;
   readonly entry: JournalEntry;
+  /**
+   * Only `rejected` blocks the migration. `kept` is a turn, call or post, `overridden` is listed in `overrides`, and
+   * `ignored` is any other step.
+   */
   readonly verdict: "ignored" | "kept" | "overridden" | "rejected";
 };
 

@@ -18,7 +18,10 @@ const MAX_ENTRIES = 512;
 const MAX_PER_HOLDER = 64;
 const CLOCK_SKEW_SECONDS = 60;
 
-/** `source` is written as in a credential's `sourceChain`. `holder` and `issuers` are lifecycle UIDs. */
+/**
+ * `source` is `session.<id>` or `handle.<issuer key id>.<id>`. `holder` and `issuers` are lifecycle UIDs; a session's
+ * issuer is the manager that serves it. `exp` is in Unix seconds.
+ */
 const Delegation = z.object({ source: z.string(), holder: z.string(), issuers: z.array(z.string()), exp: z.number() });
 export type Delegation = z.infer<typeof Delegation>;
 const ListRow = z.object({ entries: z.array(Delegation) });

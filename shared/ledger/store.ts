@@ -15,7 +15,10 @@ export type RawRow =
   | { readonly kind: "marker"; readonly revision: number }
   | { readonly kind: "value"; readonly revision: number; readonly value: unknown };
 
-/** The buckets that the ledger writes (§13.1, §13.15). */
+/**
+ * The buckets that the ledger writes (§13.1, §13.15). `auth` holds grants, gates and credentials, `issued` holds
+ * issuances, and `accepted` maps each credential to its issuance.
+ */
 export type LedgerBucket = "auth" | "records" | "acl" | "issued" | "accepted";
 /** `sessions` is read-only here, because it is written with a separate credential (§10). */
 export type ReadBucket = LedgerBucket | "sessions";

@@ -63,6 +63,7 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
     }),
     run: async ({ endpoint, command, args = "", target = "", goal = "" }, { session, signal }) => {
       const input = parseArguments(args);
+      // With a goal, `command` selects whether to cancel it, resume it or only wait for it.
       if (goal !== "") return continueGoal(session.goals.open(endpoint, goal), command, input, signal);
       const options = target === "" ? {} : { target: await resolveCallTarget(session, target) };
       const submitted = await submitIfAction(session, endpoint, command, input, options);

@@ -37,7 +37,7 @@ export async function continueGoal(goal: Goal, command: string, value: unknown, 
   return awaitGoal(goal, signal, checkpoint);
 }
 
-/** Returns when the goal finishes, reaches a checkpoint other than `answered`, or takes too long. */
+/** Returns when the goal finishes, reaches a checkpoint other than the one just `answered`, or `WAIT_MS` passes. */
 export async function awaitGoal(goal: Goal, cancelled: AbortSignal, answered?: string): Promise<string> {
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), WAIT_MS);

@@ -18,11 +18,15 @@ export type Batch = {
   readonly lines: readonly string[];
   /** Whether more messages are known to be waiting. */
   readonly more: boolean;
-  /** Acknowledges the batch if `delivered`, or requeues it. Called again with `false` on a late cancellation. */
+  /**
+   * Acknowledges the batch if `delivered`, or requeues it. Called again with `false` if the MCP client cancels the
+   * tool call after its response was written.
+   */
   readonly settle: (delivered: boolean) => void;
 };
 
 export type BatchInbox = {
+  /** Returns at most `limit` lines. If there are none yet, waits `waitMs` for a message. */
   readonly read: (limit: number, waitMs: number, signal: AbortSignal) => Promise<Batch>;
   /** Number of unread messages held in this process. */
   readonly buffered: () => number;

@@ -50,6 +50,7 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     allowed: isNotObserver,
     run: async ({ limit = DEFAULT_LIMIT, waitSeconds = 0 }, { inbox, signal, onResponse }) => {
       const { lines, more, settle } = await inbox.read(limit, waitSeconds * 1000, signal);
+      // The messages are acknowledged only once the response has been written. Otherwise they are requeued.
       onResponse(settle);
       if (lines.length === 0) return "No unread messages.";
       return [...lines, ...(more ? [jsonLine({ more })] : [])].join("\n");

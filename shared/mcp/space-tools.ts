@@ -110,6 +110,7 @@ async function countUnread({ session, inbox }: Agent): Promise<number | "unknown
   const pending = await session.proof.pending().catch(() => undefined);
   if (pending === undefined) return "unknown";
   let stored = 0;
+  // A tier is one queue of this actor's stored messages, such as its direct messages or its role's requests.
   for (const tier of pending.member.tiers) {
     if (tier.state !== "known") return "unknown";
     // `handed` messages are delivered but unacknowledged. In a role's shared queue, another holder has those.

@@ -39,13 +39,15 @@ export type Responder = {
   readonly commands: ReadonlyMap<string, ServedCommand>;
   /** KV revision of this instance's service record; `undefined` until it is registered. */
   readonly registrationRevision: () => number | undefined;
+  /** Whether `describe` shows every command to every caller, without consulting `view`. */
   readonly publicDescriptor: boolean;
   /** Looks up which commands a caller may use; `undefined` if the lookup fails. */
   readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
   readonly checkTarget: (target: BodyTarget, caller: Caller) => Promise<void>;
-  /** Throws unless the capability handle in a request allows it. Without this, such requests are refused. */
+  /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
+  /** A local check before every handler. It is unrelated to guard endpoints. */
   readonly guard: Guard | undefined;
 };
 

@@ -9,7 +9,7 @@ export type CallContext = {
   /** The authenticated caller, as `owner.actor`. */
   readonly from: string;
   readonly requestId: string;
-  /** The actor that a targeted command applies to, already validated by `checkTarget`. */
+  /** The actor that a targeted command applies to, already validated by the endpoint's `checkTarget` option. */
   readonly target: BodyTarget | undefined;
   /** Aborted at the caller's deadline. */
   readonly signal: AbortSignal;
@@ -28,7 +28,7 @@ export type CheckpointOptions<T> = {
   readonly prompt?: string;
   /** An answer that does not match is refused, and the goal keeps waiting. */
   readonly schema?: z.ZodType<T>;
-  /** Asks the caller's owner through `cotal approvals`. The caller then needs `approve` to answer. */
+  /** Asks the caller's owner through `cotal approvals`. To answer, the caller needs the scope `approve`. */
   readonly approval?: boolean;
 };
 
@@ -45,8 +45,8 @@ export type ActionContext = Omit<CallContext, "signal"> & {
   /** Starts at 1. A higher number means that an earlier attempt may have done some of the work. */
   readonly attempt: number;
   /**
-   * Its reason is a `CotalError`. The code `unavailable` means that the goal continues in another process. Any other,
-   * such as `cancelled`, means that it is ending.
+   * Aborted when this attempt must stop, with a `CotalError` as the reason. The code `unavailable` means that the goal
+   * continues in another process. Any other, such as `cancelled`, means that the goal is ending.
    */
   readonly signal: AbortSignal;
   /** Sends up to 16 KiB of JSON to the caller. Awaiting it is optional, and a broker failure only loses the event. */
@@ -62,7 +62,7 @@ export type ActionContext = Omit<CallContext, "signal"> & {
 
 /**
  * Runs before every handler, with parsed arguments. Use it for checks that all commands share, such as a budget. Throw
- * a `CotalError` to reject the request with outcome `not-executed`.
+ * a `CotalError` to reject the request with outcome `not-executed`. This is a local hook, unrelated to guard endpoints.
  */
 export type Guard = (command: string, args: unknown, call: CallContext) => Promise<void>;
 

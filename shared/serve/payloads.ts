@@ -42,6 +42,7 @@ export async function parseResult({ declaration, isUserDefined }: Command, data:
   if (!isUserDefined) return data;
   const loss = jsonLoss(parsed.data, "data");
   if (loss !== undefined) throw invalidResult(loss);
+  // If the handler returned nothing, send no payload rather than `null`, unless the schema supplied a default.
   return data === undefined ? (parsed.data ?? undefined) : parsed.data;
 }
 

@@ -22,6 +22,7 @@ type Halves<Spec, Status> = {
   readonly spec: TypedRow<Spec> | undefined;
   readonly status: TypedRow<Status> | undefined;
 };
+/** The halves of a record whose kind the endpoint defines, as opposed to an instance's registration. */
 export type CustomHalves = Halves<z.infer<typeof SpecRow>, z.infer<typeof StatusRow>>;
 
 /** Reads the status first, and both from the leader, so the status never describes a newer spec than the one read. */

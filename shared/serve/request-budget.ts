@@ -16,7 +16,10 @@ import { createBuckets } from "./token-buckets.ts";
 
 export type RequestCost = { readonly replyBytes: number; readonly ok: boolean };
 
-/** Nobody waits for a `background` request, so it is no reason to slow others. A `read` must not be a long poll. */
+/**
+ * Nobody waits for a `background` request, so it is no reason to slow others. A `read` is charged for CPU time, and
+ * only a few run at once, so it must not be a long poll.
+ */
 export type RequestKind = "read" | "background" | "other";
 
 export type BudgetedRequest = {
@@ -29,6 +32,7 @@ export type BudgetedRequest = {
 };
 
 export type RequestBudgetOptions = {
+  /** Tokens that each caller gains per second. */
   readonly perSecond: number;
   /** Called at most once in `REPORT_MS` per caller. */
   readonly onFlood: (caller: string) => void;
@@ -47,7 +51,7 @@ export type RequestBudget = {
 
 const BYTES_PER_TOKEN = 4096;
 const CPU_MICROSECONDS_PER_TOKEN = 250;
-/** While others are active. The cost of a read is known only afterwards, so a burst of them must not start at once. */
+/** Per caller, while others are active. A read's cost is known only afterwards, so a burst must not start at once. */
 const MAX_RUNNING_READS = 4;
 const MAX_WAIT_MS = 10_000;
 /** A bucket holds this many seconds of tokens. It is also how long a caller counts as active. */
@@ -58,6 +62,7 @@ const MAX_WAITING = 1024;
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
 /** After this many failures in a row, a caller loses its burst allowance. */
 const MAX_FAILURES = 256;
+/** A caller that is refused more often than this is flooding (invariant 3). */
 const REFUSALS = { burst: 2000, perMinute: 30_000 };
 /** How long a caller is restricted after a flood, and the size of its bucket and queue meanwhile (invariant 4). */
 const FLOOD_MEMORY_MS = 60_000;
@@ -74,6 +79,7 @@ type Caller = {
   runningReads: number;
   /** Consecutive failed requests. */
   failures: number;
+  /** When it was last reported as flooding. */
   reportedAt: number;
   readonly waiting: { readonly request: BudgetedRequest; readonly since: number }[];
   waitingBytes: number;
@@ -160,7 +166,8 @@ export function createRequestBudget({
       const caller = callerOf(name);
       if (now() - caller.reportedAt < REPORT_MS) return;
       if (caller.waiting.length === 0 && mayStart(caller)) {
-        // Two heavy callers do not slow each other, because that would leave the daemon idle.
+        // Only a caller with over half its tokens counts as active. Two heavy callers therefore do not slow each other,
+        // which would leave the daemon idle.
         if (caller.tokens > capacity / 2 && request.kind !== "background") activity.record(name);
         return start(caller, request);
       }

@@ -5,7 +5,7 @@
  * 1. Replayed stored messages and malformed subjects are dropped unparsed. Oversized requests are rejected unparsed,
  *    because parsing a flood of them could get this connection dropped as a slow consumer.
  * 2. The reply subject is derived from the request subject. The NATS reply-to field is ignored.
- * 3. Requests for any one instance are received only through the queue group named after the endpoint.
+ * 3. Requests that any instance may answer are received only through the queue group named after the endpoint.
  * 4. Concurrency is limited in total, per caller and per owner; excess requests get `resource-exhausted`. `describe`
  *    has its own slots, because anyone may call it.
  * 5. `stop` accepts no new requests and waits for running ones to reply.
@@ -64,7 +64,7 @@ export type ServeOptions = {
   readonly nc: NatsConnection;
   /** Selects the connection that subscribes to a command (default `nc`). One JWT fits only so many subjects. */
   readonly connectionFor?: (command: string) => NatsConnection;
-  /** Subscribes on this route only. */
+  /** Subscribes only to requests for any one instance (`one`), for all of them (`all`) or for this one (`inst`). */
   readonly onlyRoute?: EndpointRequestSubject["route"];
   readonly space: string;
   readonly endpoint: string;
@@ -80,6 +80,7 @@ export type ServeOptions = {
   readonly view?: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
   readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
+  /** A local check that runs before every handler. It is unrelated to guard endpoints. */
   readonly guard?: Guard;
   readonly checkHandle?: Responder["checkHandle"];
   /** Groups commands into lanes with separate concurrency limits. By default there is one lane. */

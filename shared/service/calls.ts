@@ -23,7 +23,8 @@ export type OneShotCall = (endpoint: string, command: string, args: object, dead
 
 /**
  * Makes each call over a new connection that may only call the daemon that writes the ledger. A starting service uses
- * this to have its user keys recorded, including the key that this connection uses (§13.1).
+ * this to have its user keys recorded, including the key that this connection uses (§13.1). The `registrar` profile
+ * is for asking the auth service, and `daemon-entrant` is for a starting daemon's own keys.
  */
 export function oneShotCalls(
   scope: SpaceScope,

@@ -1,5 +1,6 @@
 /**
  * Asks the delivery service to enforce a revocation, by closing connections or removing stored copies (§13.1).
+ * Its verdict on a principal is `gone` if no connection remains, and `live` if one does.
  * In each function, `getCall()` returns `undefined` until this service has connected.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -70,7 +71,10 @@ const INCONCLUSIVE = {
   next: "start every server of the broker and retry; the operation resumes where it stopped",
 } as const;
 
-/** Every request makes the delivery service scan all connections, so beyond this many, principals share a request. */
+/**
+ * Every request makes the delivery service scan all connections. So while this many single-principal requests are in
+ * progress, further principals are batched into one request.
+ */
 const MAX_SINGLE_REQUESTS = 4;
 const BATCH_DELAY_MS = 500;
 

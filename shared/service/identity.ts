@@ -31,9 +31,9 @@ export type ServiceUser = {
 /** `expires` is in Unix seconds. */
 export type LedgerEntry = { readonly holder: Holder; readonly userKey: string; readonly expires: number };
 
-/** Implemented in `ledger.ts`. */
+/** Records a service's credentials in the ledger. Implemented in `ledger.ts`. */
 export type DaemonLedger = {
-  /** Activates the daemon if necessary, records the entries and returns its next process epoch. */
+  /** Activates the daemon's lifecycle if necessary, records the entries and returns its next process epoch. */
   readonly begin: (entries: readonly LedgerEntry[]) => Promise<number>;
   readonly record: (entry: LedgerEntry) => Promise<void>;
 };

@@ -51,7 +51,7 @@ export async function issueDaemonCredential(
   return { jwt, lifeSeconds, epoch };
 }
 
-/** Takes a new epoch, or checks a requested one: a future epoch would make later processes look stale. */
+/** Starts a new epoch if none is requested. Rejects a future one, which would make later processes look stale. */
 async function resolveEpoch(ledger: LedgerStore, holder: Holder, requested: number | undefined): Promise<number> {
   if (requested === undefined) {
     await activateSelf(ledger, holder);

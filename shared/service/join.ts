@@ -35,6 +35,7 @@ export async function joinSpace(
 ) {
   const identity = createIdentity(scope, keys);
   const { me, credential } = identity;
+  // The short-lived `daemon-entrant` credential lets a starting daemon ask the ledger's writer to record its keys.
   const ledger = remoteLedger(scope, keys.file.mode, oneShotCalls(scope, identity, "daemon-entrant"));
   const epoch = await identity.begin(ledger);
   // The instance ID is not known yet, and store permissions do not depend on it.
@@ -72,7 +73,10 @@ export async function joinOpenSpace(scope: SpaceScope): Promise<ServiceInstance>
   return { me, incarnation: { instanceId: me.uid, epoch: 1 }, front };
 }
 
-/** Leases an instance ID until the space closes; losing it reopens the space. `peers` counts this process too. */
+/**
+ * Leases an instance ID until this process stops serving the space. If the lease is lost, the process joins again.
+ * `peers` is the number of this service's processes in the space, including this one.
+ */
 export async function leaseInstance(scope: SpaceScope, store: Connection, me: Holder, epoch: number) {
   const instance = await takeInstance(
     store.nc,

@@ -15,7 +15,9 @@ export type DaemonKeys<File = Accounts> = {
   readonly file: File;
   readonly frontSigner: SigningKey;
   readonly storeSigner: SigningKey;
+  /** The secret from which owner tokens, including the daemon's own, are derived. */
   readonly ownerSecret: Uint8Array;
+  /** The daemon's lifecycle UID. */
   readonly uid: string;
 };
 
@@ -38,7 +40,7 @@ export const signerFor = (keys: DaemonKeys, account: "front" | "store") => ({
   signer: account === "front" ? keys.frontSigner : keys.storeSigner,
 });
 
-/** For a daemon without signing keys. Throws like `readDaemonKeys`. */
+/** For a daemon without signing keys, which uses `requester` to request credentials. Throws like `readDaemonKeys`. */
 export function readRequesterKeys(folder: KeyFolder): { file: DaemonSpaceFile; requester: Credential } {
   return { file: readSpaceFile(folder, DaemonSpaceFile), requester: folder.read(REQUESTER_FILE, parseCreds) };
 }

@@ -67,7 +67,10 @@ export type RunLogin = Awaited<ReturnType<typeof logIn>>;
 
 export type RunIdentities = {
   readonly admit: (args: shape.RunAdmitArgs) => Promise<shape.AdmittedRun>;
-  /** Throws `permission-denied` if the run is retired or its starter may no longer run workflows. */
+  /**
+   * With `takeoverId`, returns the login for the run's journal; without it, the login with which the run acts.
+   * Throws `permission-denied` if the run is retired or its starter may no longer run workflows.
+   */
   readonly login: (run: Pick<shape.RunLoginArgs, "runId" | "takeoverId">) => Promise<RunLogin>;
   /** Close the run's connections first. Resolves once logins and spawns are denied. */
   readonly retire: (run: shape.RunRef) => Promise<unknown>;

@@ -1,5 +1,6 @@
 /**
- * Obtains and renews the credentials of a daemon that has no signing keys. `issue-credential.ts` is the other side.
+ * Obtains and renews the credentials of a daemon that has no signing keys. It asks for them with the "requester"
+ * credential in its key folder. `issue-credential.ts` is the other side.
  *
  * Invariant: every request reads the requester credential again and uses a connection of its own, so it works after a
  * key rotation and after the daemon's other credentials have expired.
@@ -43,7 +44,10 @@ export function createRequester(scope: SpaceScope) {
     }
   };
 
-  /** Waits for the ledger's writer. By default the credential is renewed for as long as the space is open. */
+  /**
+   * Obtains a credential, waiting until the daemon that writes the ledger answers. By default the credential is renewed
+   * for as long as this daemon serves the space.
+   */
   const credential = async (request: CredentialRequest, { renew = true } = {}) => {
     const { publicKey: userKey, sign } = users.of(space, request.account);
     const inboxNonce = generateNonce(randomBytes);

@@ -10,7 +10,7 @@ import type { SpaceScope } from "./scope.ts";
 export type Disconnect = (who: Principal) => Promise<unknown>;
 
 const KIB = 1024;
-/** Members may call these, and their arguments are a few names at most. */
+/** Ordinary clients may call these, and their arguments are a few names at most. */
 const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   DESCRIBE,
   ProvisionerCommand.Space,
@@ -35,7 +35,7 @@ const DELIVERY_KINDS = new Map<string, RequestKind>([
   [Recipients, "background"],
 ]);
 
-/** The budget shared by all messages whose sender is unknown. */
+/** Names the request budget (rate limit) that all messages with an unknown sender share. */
 const UNKNOWN_SENDER = "";
 /** The first bytes of a request that starts with its version field. */
 const VERSION_FIRST = [...Buffer.from('{"v"')];

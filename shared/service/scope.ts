@@ -21,6 +21,7 @@ export type ScopeOptions = SpaceHooks &
   FloodLimits & {
     readonly daemon: DaemonName;
     readonly servers: readonly string[];
+    /** The path of the daemon's key folder, with `{space}` in place of the space's name. */
     readonly keysPattern: string;
     /** User keys that outlive the scope, so that reopening a space adds no ledger rows. */
     readonly users: OwnUsers;

@@ -13,7 +13,10 @@ import type { CallerProfile } from "../protocol/serving/http-shapes.ts";
 import { SignedSend } from "../protocol/serving/records.ts";
 import { createPrivate } from "../trust/folder.ts";
 
-/** A signed request for an operation. Another attempt follows only if this one is known not to be admitted. */
+/**
+ * A signed request. `operation` is the ID that the caller chose, and `number` counts its attempts from 1. Another
+ * attempt follows only if the service is known not to have accepted this one.
+ */
 export type Attempt = { readonly operation: number; readonly number: number; readonly signed: SignedSend };
 
 export class Journal {

@@ -15,7 +15,10 @@ import {
   sha256,
 } from "../protocol/serving/records.ts";
 
-/** The sequence is random, so that processes which share a key need no common counter. */
+/**
+ * Signs a command. `sequence` must differ between a caller's requests, but need not increase. It is random by default,
+ * so that processes which share a key need no common counter.
+ */
 export function signSend(
   profile: CallerProfile,
   key: KeyObject,
@@ -31,6 +34,7 @@ export function commandRequest({ send, signature }: SignedSend, waitMs: number):
   return { send: encode(Send, send).toString("hex"), signature, waitMs };
 }
 
+/** Signs a short-lived proof that contains the query's digest. `DEFINITION` is the version of the record layouts. */
 export function signRead(
   { realm, ingress, service, principal, epoch }: CallerProfile,
   key: KeyObject,

@@ -8,6 +8,7 @@ import { MAX_RESPONSE_WAIT_MS, OperationStatus, RefusalBody } from "../protocol/
 import { type Reason, Refusal, refuse } from "../protocol/serving/refusals.ts";
 
 const BACKOFF = { baseMs: 50, capMs: 2000, jitter: 0.5 };
+/** The timeout of one attempt: the longest that a gateway may wait before it responds, plus a margin. */
 const ATTEMPT_MS = MAX_RESPONSE_WAIT_MS + 7000;
 const TRANSIENT: readonly Reason[] = ["unavailable", "too_many_requests", "backlog_full", "body_timeout"];
 
@@ -16,6 +17,7 @@ export class Transport {
   readonly #retryMs: number;
   #current = 0;
 
+  /** Retries stop once `retryMs` has passed and there have been at least as many attempts as gateways. */
   constructor(urls: readonly string[], retryMs: number) {
     if (urls.length === 0 || !urls.every((url) => /^https?:\/\//.test(url) && URL.canParse(url))) {
       throw badRequest("a gateway's address must be an http or https URL", "copy it from cotal serving list");

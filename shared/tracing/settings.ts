@@ -1,4 +1,7 @@
-/** Decides from the standard `OTEL_*` variables whether and how to export traces. The SDK reads all the others. */
+/**
+ * Decides from the standard `OTEL_*` variables whether and how to export traces. The OpenTelemetry SDK reads the
+ * variables that are not used here.
+ */
 import { badRequest } from "../protocol/base/errors.ts";
 
 export type OtlpProtocol = "http/protobuf" | "http/json";
@@ -14,7 +17,7 @@ export function exportProtocol(env: NodeJS.ProcessEnv): OtlpProtocol | undefined
   if (!exporters.split(/\s*,\s*/).includes("otlp")) {
     throw badRequest("OTEL_TRACES_EXPORTER names no supported exporter", "set it to otlp or none");
   }
-  // The SDK would silently use its default address instead.
+  // Given an invalid URL, the OpenTelemetry SDK would silently use its default address.
   if (endpoint !== undefined && !(/^https?:\/\//i.test(endpoint) && URL.canParse(endpoint))) {
     throw badRequest(
       "the OTLP endpoint is not an HTTP URL",

@@ -22,6 +22,7 @@ import { ACCOUNT_NKEY, CURVE_NKEY, USER_NKEY } from "../protocol/base/grammar.ts
 import { rolePullSubjects } from "../protocol/chat/senders.ts";
 import { type SigningKey, isPublicKey, newKey } from "./keys.ts";
 
+/** The identity keys of the three accounts, and the provisioner's signing keys for the front and store accounts. */
 export type SpaceKeys = {
   readonly front: SigningKey;
   readonly store: SigningKey;
@@ -33,6 +34,7 @@ export type SpaceKeys = {
 export type SpaceAccountOptions = {
   /** The store account's JetStream disk limit, or -1 for the server's own. */
   readonly diskBytes: number;
+  /** The front account's connection limit. */
   readonly connections: number;
   /** Identity key of the broker's system account. */
   readonly system: string;
@@ -79,7 +81,8 @@ export function operatorJwt(operator: SigningKey, system: string): Promise<strin
 
 /**
  * An operator JWT that only `signers` can act for. Strict signing key usage also stops every account's identity key
- * from signing users, which retires those keys without changing the accounts' IDs.
+ * from signing users, which retires those keys without changing the accounts' IDs. The operator's own identity key
+ * is generated here and discarded.
  */
 export function strictOperatorJwt(signers: readonly string[], system: string): Promise<string> {
   const claims = { system_account: system, signing_keys: [...signers], strict_signing_key_usage: true };
@@ -121,6 +124,7 @@ export async function spaceAccounts(
       type: "service" as const,
       account: keys.store.publicKey,
       // A role's holders share these subjects, so only the broker can tell the traffic monitor who used them.
+      // `share` makes it add the client's identity to each request.
       share: rolePullSubjects(space).includes(service.subject),
       token: await encodeActivation(
         service.name,

@@ -22,6 +22,7 @@ export const nextKeyFile = (file: string): string => `${file}.next`;
 /** The file that holds the previous key after rotation. */
 export const formerKeyFile = (file: string): string => `${file}.former`;
 
+/** The contents of `space.json` in this folder. */
 export const AuthSpaceFile = z.strictObject({
   v: z.literal(1),
   space: z.string(),

@@ -7,7 +7,8 @@
  * Invariants
  * 1. `readCalloutRequest` never throws: it returns a request or a `RequestFault`.
  * 2. If curve keys are configured, a request must be encrypted by the same server that signed it. Anyone can generate a
- *    server key, so a request is authentic only because nothing but a server can publish one in the auth account.
+ *    server key, so that alone does not prove authenticity. What does is that only a server can publish a request in
+ *    the auth account.
  * 3. Requests for another space's auth account are rejected.
  * 4. Responses are encrypted, and the curve key is as sensitive as a signing key. The broker does not rely on a
  *    response's signature: it checks only the encryption or, for a plain response, the account named in it. The other

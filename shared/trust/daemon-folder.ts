@@ -14,7 +14,9 @@ export const KeyFile = {
   /** Signing keys of the front and store accounts. Each daemon has its own, so that they can be withdrawn separately. */
   FrontSigner: "front-signer.nk",
   StoreSigner: "store-signer.nk",
+  /** The secret from which owner tokens (`u_…`) are derived. */
   OwnerSecret: "owner.secret",
+  /** The daemon's own lifecycle UID. */
   Uid: "lifecycle.uid",
   /** The space's accounts. Written last, so it marks the folder as complete. */
   Space: "space.json",

@@ -99,7 +99,7 @@ const lockedDatabases = new Set<Database>();
 
 function lockWithSqlite(path: string): Release | undefined {
   const sqlite = createRequire(import.meta.url)("node:sqlite") as { DatabaseSync: new (path: string) => Database };
-  // Closing any descriptor of an existing file would release this process's POSIX lock on it.
+  // Open the file only to create it: closing any descriptor of a file releases this process's POSIX lock on it.
   if (!existsSync(path)) closeSync(openSync(path, "a", 0o600));
   const database = new sqlite.DatabaseSync(path);
   try {

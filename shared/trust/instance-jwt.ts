@@ -44,8 +44,8 @@ export async function mintInstanceJwt(login: InstanceLogin, { space, limits, ...
 }
 
 /**
- * Returns the sentinel with which an instance logs in. It does not carry the instance's name, because a login that is
- * about to be rejected would then count as one of the instance's connections.
+ * Returns the sentinel with which an instance logs in. Only its tags identify the instance. If the JWT's `name` did, a
+ * login that is about to be rejected would count as one of the instance's connections.
  */
 export function instanceSentinel(
   space: string,

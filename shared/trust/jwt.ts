@@ -39,7 +39,7 @@ export type MintRequest<Name extends BuiltProfile> = {
   /** Unix seconds; now, if not given. */
   readonly issued?: number;
   readonly limits: ConnectionLimits;
-  /** Replaces the holder in the broker's connection lists, so that the connection can be closed by itself. */
+  /** Replaces the holder in the broker's connection lists, so that this connection can be closed separately. */
   readonly listedAs?: Principal | undefined;
   /** Display name, shown in presence. */
   readonly name?: string;
@@ -99,7 +99,7 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     request.signer,
   );
   const { scope } = request;
-  // A smaller JWT cannot contain an oversized grant, so most logins skip this check.
+  // Only an agent's scope has `serves`. A smaller JWT cannot contain an oversized grant, so most logins skip this.
   if (jwt.length > MAX_GRANT_BYTES && "serves" in scope) checkGrantSize(scope);
   checkJwtSize(jwt, permissions);
   return { jwt, permissions };

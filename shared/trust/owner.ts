@@ -16,6 +16,7 @@ export function ownerToken(secret: Uint8Array, issuer: string, subject: string):
 /** Resolves `--owner` for static credentials: returns a token unchanged, or derives one from a label. */
 export function staticOwner(secret: Uint8Array, text: string): string {
   if (DERIVED_OWNER_TOKEN.test(text)) return text;
+  // `local` is reserved: it is the owner of every principal in an open space.
   if (text.startsWith("u_") || text === "local" || !OWNER_LABEL.test(text)) {
     throw badRequest(
       `${JSON.stringify(text.slice(0, 80))} is neither an owner token nor a label`,
@@ -30,7 +31,10 @@ export function systemOwner(secret: Uint8Array, space: string): string {
   return ownerToken(secret, "system", space);
 }
 
-/** The owner of a platform's control manager (§13.1). Its prefix `p_` keeps it apart from every user. */
+/**
+ * The owner of a hosting platform's control manager, a manager that runs no agents (§13.1). `account` is the space's
+ * front account. The prefix `p_` keeps the token apart from every user's.
+ */
 export function platformOwner(secret: Uint8Array, space: string, account: string): string {
   return ownerToken(secret, "platform", `${space}\0${account}`).replace("u_", "p_");
 }

@@ -40,6 +40,7 @@ export function sentinelUser({ account, signer, userKey, nowSeconds, holder }: S
       nats: {
         pub: { deny: [">"] },
         sub: { deny: [">"] },
+        // -1 means unlimited.
         subs: -1,
         data: -1,
         payload: -1,

@@ -20,7 +20,7 @@ export type DaemonSpaceFile = z.infer<typeof DaemonSpaceFile>;
 /** The provisioner's format. */
 export const SpaceFile = z.strictObject({
   v: z.literal(1),
-  /** Public identity keys of the two accounts. */
+  /** Public identity keys of these two accounts. Unlike in `DaemonSpaceFile`, `auth` is the auth mode. */
   front: z.string(),
   store: z.string(),
   auth: AuthMode.exclude(["open"]),

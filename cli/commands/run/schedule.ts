@@ -66,6 +66,7 @@ async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
   const schedules = await withRuns(invocation, (runs) => runs.schedules());
   for (const schedule of schedules) out.item(itemOf(schedule));
   const rows = schedules.map((each) => {
+    // `skipped` is the reason why no run started when one was last due.
     const last = each.skipped === undefined ? (each.lastRunId ?? "-") : `skipped: ${each.skipped}`;
     return [each.schedule, each.name, each.cron, each.timeZone, nextOf(each), last, each.createdBy].map(oneLine);
   });

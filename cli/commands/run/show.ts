@@ -78,6 +78,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const { steps } = await readAllSteps(runs, runId);
     printTimeline(out, run, steps, options.keys === true);
     const pending = run.endedAt === undefined ? steps.filter(({ state }) => state === "pending") : [];
+    // A nested step's key starts with its parent's key. Only steps without a pending child are shown as waiting.
     const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
     printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
     out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));

@@ -74,6 +74,7 @@ function printTimeline({ steps, logs }: Simulation, startedAt: number, out: Outp
       cells: [`+${formatAge(offsetMs)}`, String(line), key, status, truncate(detail ?? "", DETAIL_WIDTH)],
     };
   });
+  // A log sorts before the next step that began: both have the same `order`, and the sort is stable.
   const rows = [...logRows, ...stepRows].sort((a, b) => a.order - b.order);
   for (const { item } of rows) out.item(item);
   const lines = tableWithHeader(

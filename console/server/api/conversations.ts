@@ -76,6 +76,7 @@ export const CONVERSATIONS = {
     const { list = [], whole: isComplete = false } =
       found.kind === "dm" ? { list: found.recipients, whole: true } : found.recipients.shown ? found.recipients : {};
     const recipients = list.map(({ lifecycle, name, state }) => ({
+      // `lifecycle` is `owner.actor.uid`, so removing the UID leaves the principal.
       label: peerLabel({ id: lifecycle.slice(0, lifecycle.lastIndexOf(".")), name }, session.me.principal.owner),
       state,
     }));

@@ -39,7 +39,10 @@ export const HEALTH = {
   })),
 };
 
-/** A crashed daemon stays registered, so only a reply shows that it is up. `registered`: the user may not call it. */
+/**
+ * A crashed daemon stays registered, so only a reply shows that it is up. Returns `registered` if the user may not call
+ * the endpoint, which leaves its state unknown.
+ */
 function probe({ endpoints }: Session, name: string): Promise<string> {
   return endpoints.describe(name, PROBE_MS).then(
     () => "up",
@@ -55,6 +58,7 @@ async function ownReport(session: Session): Promise<OperatorReport> {
     // Ignore a failure: the user may lack the capability `spawn`, and `daemons` already shows a manager that is down.
     managerFindings(session).catch(() => []),
   ]);
+  // Counts of the messages waiting for this user, by part of the inbox (`tier`). An open space has no such counts.
   const members = session.me.mode === "open" ? [] : [(await session.proof.pending()).member];
   const queues = members.flatMap(({ tiers }) => tiers.filter(({ tier }) => tier === "role"));
   return { findings: [...protocolFindings(registered), ...runs, ...agents], members, queues };

@@ -11,7 +11,10 @@ export const RUNS = {
   runs: procedure(ListArgs, ({ session }, filter) => runsOf(session).list(filter)),
   run: procedure(ShowArgs, ({ session }, { runId, ...options }) => runsOf(session).get(runId, options)),
   steps: procedure(StepsArgs, ({ session }, { runId, ...options }) => runsOf(session).steps(runId, options)),
-  /** Steps that changed after a position. Inputs and results can be large, so the page reads them with `steps`. */
+  /**
+   * Steps that changed after `changedAfter`, the `position` of an earlier response. Inputs and results can be large, so
+   * the browser reads them separately with `steps`.
+   */
   timeline: procedure(
     RunArgs.extend({ changedAfter: z.int().min(0) }),
     async ({ session }, { runId, changedAfter }) => {

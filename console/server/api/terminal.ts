@@ -6,6 +6,7 @@ import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts"
 import type { Login } from "../logins.ts";
 import { procedure } from "./procedure.ts";
 
+/** Identifies one open terminal. The page generates it, and sends it with each keystroke and resize. */
 const id = z.uuid();
 
 export const TERMINAL = {

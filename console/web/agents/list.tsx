@@ -16,6 +16,7 @@ export function AgentList({ me }: { me: Me }): VNode {
   const [search, setSearch] = useParam("q");
   const [show, setShow] = useParam("show");
   const live = useQuery("agents", { ended: show === "all" });
+  // Peers are the agents that the roster shows as online, managed or not. They are polled every 3 seconds.
   const peers = useQuery("peers", {}, 3000).data ?? [];
   const matches = (...fields: (string | undefined)[]): boolean =>
     fields.join(" ").toLowerCase().includes(search.toLowerCase());

@@ -14,6 +14,7 @@ const terminal = new Terminal({
   theme: { background: "#101218" },
 });
 const fit = new FitAddon();
+/** Identifies the current attachment to the console's server. Each reconnect uses a new one. */
 let id = crypto.randomUUID();
 let unsent = "";
 let sending = Promise.resolve();
@@ -33,7 +34,7 @@ function type(data: string): void {
 
 function resize(): void {
   fit.fit();
-  // The next connection sends the size again.
+  // A failure can be ignored, because the next connection sends the size again.
   call("resize", { id, cols: terminal.cols, rows: terminal.rows }).catch(() => undefined);
 }
 

@@ -21,7 +21,7 @@ function inputsOf(schema: unknown): Input[] {
   }));
 }
 
-/** Controls are named by position, because a control's name shadows the form's own properties. */
+/** Controls are named by position, because in the DOM a control named `action`, say, hides the form's own `action`. */
 export function SchemaFields({ schema }: { schema: unknown }): VNode {
   return (
     <>

@@ -1,4 +1,4 @@
-/** The list of channels and direct conversations, beside the open one. */
+/** The list of channels and direct conversations, beside the conversation that is open. */
 import type { VNode } from "preact";
 import { type Me, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
@@ -19,6 +19,7 @@ const titleOf = ({ kind, to }: Target, me: Me): string => (kind === "dm" ? `@${s
 export function Conversations({ me, target: chosen }: { me: Me; target: Target | undefined }): VNode {
   const channels = useQuery("channels", {}, 5000);
   const direct = useDirectMessages();
+  // For paging back: only messages with a lower stream sequence are shown.
   const before = Number(useParam("before")[0]) || Infinity;
   const names = [...(channels.data ?? []).map(({ channel }) => channel), ...remembered(me)].toSorted();
   const first = names.includes("general") ? "general" : names[0];

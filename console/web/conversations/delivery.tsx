@@ -21,7 +21,7 @@ const PHRASES = {
 };
 const MAX_NAMED = 3;
 
-/** Polls the status if `isTracked`, and otherwise only after the user asks for it. */
+/** Polls the status if `isTracked` (one of the user's latest messages), and otherwise only after the user asks. */
 export function Delivery({ isTracked, ...props }: Props & { isTracked: boolean }): VNode {
   const [isRequested, request] = useState(false);
   return isTracked || isRequested ? (

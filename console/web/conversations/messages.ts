@@ -22,7 +22,7 @@ export const excerpt = ({ text }: Message): string =>
     .slice(0, 200)
     .replace(/\n.*|\*\*|`/gs, "");
 
-/** The page that ends before the sequence `before`, or the live page if that is `Infinity`. */
+/** Polls the page that ends before the sequence `before`. `Infinity` selects the live page: the newest messages. */
 export function useChannel(channel: string, before: number): Live<Page> {
   const isLive = before === Infinity;
   const load = async (previous?: Page): Promise<Page> => {

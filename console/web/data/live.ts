@@ -2,7 +2,8 @@
  * Keeps data current by polling.
  *
  * Invariants
- * 1. A query has one request in flight, which starts from the previous result, so cursors never skip or repeat.
+ * 1. A query has at most one request in flight. Each is given the previous result, so a cursor kept in that result
+ *    never skips or repeats.
  * 2. Data stays visible through an outage and is reported as stale. It is discarded as soon as access is denied.
  */
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
@@ -25,6 +26,7 @@ const REFUSALS = ["permission-denied", "unauthenticated", "not-found", "bad-requ
 /** The queries whose data is out of date, with the time of their last result. */
 export const staleQueries = createStore<ReadonlyMap<object, { since: number; reason: string }>>(new Map());
 
+/** For each active query, the function that makes it load now. */
 const wakers = new Set<() => void>();
 
 /** Makes every query load again now. */
@@ -87,6 +89,7 @@ function poll<T>(
 export function useLive<T>(key: string, load: (previous?: T) => Promise<T>, interval: Interval<NoInfer<T>>): Live<T> {
   const latest = useRef(load);
   latest.current = load;
+  // A new slot for each key, so that the previous key's data is never returned.
   const slot = useMemo((): { live: Live<T> } => ({ live: {} }), [key]);
   const [, render] = useState<Live<T>>();
   useLayoutEffect(

@@ -100,6 +100,7 @@ function Queues({
   rows: { name: string; queue: TierPending }[];
   empty: string;
 }): VNode {
+  // `missing`: the queue has no consumer. `handed`: messages that were delivered but not yet acknowledged.
   const waiting = rows.filter(({ queue }) => queue.state === "missing" || queue.waiting + queue.handed > 0);
   return (
     <>

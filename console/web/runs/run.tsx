@@ -20,11 +20,12 @@ const MAX_APPROVALS = 3;
 export function RunView({ runId, me, approvals }: { runId: string; me: Me; approvals: Approval[] }): VNode {
   const load = async (previous?: Run): Promise<Run> => {
     const run = previous && (await call("run", { runId }));
-    // The program changes only when the run is migrated.
+    // Fetch the program only on the first load, or if a migration has replaced it.
     return run && run.programHash === previous?.programHash
       ? { ...run, program: previous.program }
       : call("run", { runId, program: true });
   };
+  // The last argument gives the polling interval in milliseconds.
   const live = useLive(runId, load, ({ endedAt }) => (endedAt === undefined ? 1000 : 10_000));
   const open = approvals.filter((item) => runOf(item)?.runId === runId).slice(0, MAX_APPROVALS);
   return (

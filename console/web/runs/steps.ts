@@ -6,6 +6,7 @@ import { clock } from "../ui/format.ts";
 
 /** `index` is the step's place in start order, and `branch` names its branch of the enclosing scope. */
 export type Row = RunStep & { readonly index: number; readonly branch: string };
+/** `position` is the cursor for the next request, which returns only the steps that have changed since. */
 type Steps = { readonly position: number; readonly byKey: ReadonlyMap<string, RunStep>; readonly rows: readonly Row[] };
 
 export function useSteps(runId: string): Live<Steps> {

@@ -33,7 +33,9 @@ export function Field({ label, hint, children }: Parent & { label: string; hint?
 
 type DialogProps = Parent & {
   title: string;
+  /** The label of the submit button. */
   confirm: string;
+  /** The CSS class of the button that opens the dialog. `danger` also applies to the submit button. */
   tone?: string;
   onSubmit: (values: Values) => Promise<unknown>;
 };

@@ -50,8 +50,8 @@ export async function delegatedLogin(
 }
 
 /**
- * The viewer (the session's holder) and the manager may connect only while the viewer may use the `session-caller`
- * view.
+ * An attach session has two sides: the viewer who attached (`holder`) and the manager (`serving`). Either may connect
+ * only while the viewer is allowed the permission profile `session-caller`.
  */
 async function sessionLogin({ ledger }: KeyAdmissionOptions, source: string, scope: HolderScope): Promise<Login> {
   const row = (await readRow(ledger, "sessions", source, SessionRow))?.value;

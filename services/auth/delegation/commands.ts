@@ -33,6 +33,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   const keyFor = createHandleKeys(deps);
   const admit = rateLimiter(deps);
   return handlersOf(DELEGATION_CLUSTER, {
+    // Registers the manager's key as a trust anchor, so that the manager can sign grants for attach sessions.
     "session-signer": ({ publicKey }, { caller }) =>
       forManager(caller, publicKey, () =>
         certifyKey(deps, caller, publicKey, {
@@ -43,7 +44,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
       ),
     "session-open": async (args, { caller }) => {
       await admit({ uid: args.grant.holder.lifecycleUid }, "open sessions");
-      // One at a time, because each rewrites the manager's gate.
+      // One at a time per manager, because each rewrites the manager's gate by compare-and-set and they would conflict.
       return forManager(caller, caller.uid, () => openSession(deps, caller, args));
     },
     "session-close": async ({ sessionId, servedBy }, { caller }) => {

@@ -55,7 +55,7 @@ import type { HandleKeys } from "./signers.ts";
 const DEFAULT_TTL_SECONDS = 3600;
 const LIST_CONCURRENCY = 8;
 
-/** Returns the chain as text. */
+/** Signs a new handle, derived from `args.parent` if that is given, and returns its chain as JSON text. */
 export async function issue(
   deps: DelegationDeps,
   keyFor: HandleKeys,
@@ -186,6 +186,7 @@ export async function revoke(deps: DelegationDeps, caller: Caller, args: RevokeA
     revokedAt: Math.floor(deps.now() / 1000),
   });
   const credentials = await retryLedgerConflicts(deps, () => revokeHandle(ledger, handle));
+  // The last source of a credential is the handle that was redeemed for it, and its connections are named after that.
   const redeemed = [...new Set(credentials.flatMap(({ sourceChain }) => sourceChain.slice(-1)))];
   await disconnectHolders(deps, redeemed.map(connectionNameOf));
   for (const each of new Set([source, ...redeemed])) await unlist(deps, each);
@@ -203,6 +204,7 @@ async function assertMayRevoke(
   throw denied("you neither issued nor hold this handle", "ask its issuer or the operator to revoke it");
 }
 
+/** Removes a handle from the `handle-list` of the first issuer and of every holder in its chain. */
 async function unlist(deps: DelegationDeps, source: string): Promise<void> {
   const chain = await readChain(deps.ledger, source);
   const lender = chain && (await readAnchor(deps.ledger, chain[0].issuer.keyId))?.lifecycleUid;

@@ -1,4 +1,7 @@
-/** Checks that everyone on whom a session or handle depends may still act. Runs on redemption and at every connect. */
+/**
+ * Checks that every actor on whom an attach session or handle depends may still act. Runs when the session or handle is
+ * redeemed for a credential, and at every connect with that credential.
+ */
 import { requireLiveHandle, requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
 import { type VerifiedChain, verifyChain } from "../../../shared/ledger/handles/verify.ts";
 import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
@@ -18,7 +21,7 @@ async function assertMayAct(ledger: LedgerStore, { principal, uid }: Caller): Pr
   if (problem !== undefined) throw denied(`${dotForm(principal)} cannot lend or borrow rights: ${problem}`);
 }
 
-/** Adds to `verifyChain` the checks that need the auth bucket. */
+/** Verifies a handle and those it derives from. Adds to `verifyChain` the checks that need the auth bucket. */
 export async function authorizeChain(
   deps: Pick<PlaneDeps, "space" | "ledger" | "now">,
   chain: Chain,

@@ -81,6 +81,7 @@ export async function openSession(
   }
   await assertPartiesCurrent(deps, grant, manager);
   await deps.writeSession({ ...row, state: "active" }, revision);
+  // Each side connects with its own nkey and a sentinel JWT that tells the callout which credential row to check.
   return { holder: deps.sentinel(holder, holderKey, exp), serving: deps.sentinel(manager, servingKey, exp) };
 }
 
@@ -141,7 +142,10 @@ export async function sweepSessions(deps: DelegationDeps): Promise<unknown[]> {
   return results.flatMap((result): unknown => (result.status === "rejected" ? result.reason : []));
 }
 
-/** Returns the final state of a session that must be closed, or `undefined` if it may stay open. */
+/**
+ * Returns the final state of a session that must be closed, or `undefined` if it may stay open. `superseded` means that
+ * either side's credential is no longer valid, or that the manager may no longer serve the session.
+ */
 async function dueState(deps: DelegationDeps, entry: Delegation): Promise<FinalState | undefined> {
   if (entry.exp * 1000 <= deps.now()) return "expired";
   const row = (await readSession(deps, entry.source))?.value;

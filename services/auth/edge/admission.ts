@@ -50,7 +50,7 @@ export type AdmissionOptions = {
   readonly authority: Pick<Authority, "check" | "recheck" | "recordConnect">;
   /** Epoch milliseconds. */
   readonly now: () => number;
-  /** Response deadline. After it the broker has stopped waiting, so nothing is written. */
+  /** Time allowed for a decision. After it the broker has stopped waiting, so nothing is written. */
   readonly answerMs: number;
 };
 
@@ -80,7 +80,8 @@ export async function decideAdmission(request: CalloutRequest, options: Admissio
     ...options.bearer,
     nowSeconds: Math.floor(startedAt / 1000),
   });
-  // A genuine bearer has claims even if it has expired, so it counts against its actor. Others count against the host.
+  // A genuine bearer has claims even if it has expired, so it counts against its actor's connect limit.
+  // Any other token counts against the limit of the client's address.
   if (verified.claims === undefined) {
     const exceeded = options.limits.chargeHost(request.client.host);
     return deny(exceeded === undefined ? denials.bearer(verified.fault) : denials.limited(exceeded));

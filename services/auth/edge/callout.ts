@@ -31,7 +31,7 @@ export type CalloutOptions = AdmissionOptions & {
   readonly nc: NatsConnection;
   /** The auth account, and its keys for decrypting requests and signing responses. */
   readonly by: Responder;
-  /** Decides on a connection that has no bearer, or returns `undefined` to have it denied. */
+  /** Decides on a client that logs in by key (`key-admission.ts`). `undefined` leaves it to the bearer check. */
   readonly admitInstance?: (request: CalloutRequest) => Promise<Verdict> | undefined;
   readonly maxInFlight: number;
   readonly onEvent: (event: CalloutEvent) => void;

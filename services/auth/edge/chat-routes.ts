@@ -55,7 +55,7 @@ export type ChatRouteOptions = {
   readonly onEvent: (event: ChatEvent) => void;
 };
 
-/** `result` is `ok` or one of a fixed set of rejection reasons. */
+/** `result` is `ok` or one of a fixed set of rejection reasons. `proof-*` reasons concern the ID token. */
 export type ChatEvent = {
   readonly route: ChatSessionPath;
   readonly result: string;
@@ -183,6 +183,7 @@ function route<R extends CommonFields>(spec: RouteSpec<R>, options: ChatRouteOpt
   return {
     method: "POST",
     path: spec.path,
+    // On the loopback listener, the route requires the access secret.
     guarded: true,
     handle: async (body, peer) => {
       const startedAt = clock();

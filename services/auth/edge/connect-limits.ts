@@ -16,6 +16,7 @@ import { type Rate, createBuckets } from "../../../shared/serve/token-buckets.ts
 export type LimitSizes = {
   readonly actor: Rate;
   readonly owner: Rate;
+  /** The limit per client address. */
   readonly host: Rate;
   /** Maximum number of actors, owners or addresses that each limit tracks. */
   readonly keys: number;

@@ -17,10 +17,12 @@ export const DenialReason = {
   ExpiredBearer: "expired-bearer",
   RateLimited: "rate-limited",
   ConnectionName: "connection-name",
-  /** The ledger check failed. */
+  /** The ledger does not allow this bearer to connect. */
   Refused: "refused",
   Unavailable: "unavailable",
+  /** The actor's permissions are too large for a user JWT. */
   TooLarge: "too-large",
+  /** The ledger already records a connection with the callout request's user nkey. */
   Replayed: "replayed",
   /** The ledger changed while the response was being signed. */
   Moved: "moved",

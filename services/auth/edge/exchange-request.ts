@@ -37,6 +37,7 @@ export type ParsedExchange = {
   readonly view?: RequestedView;
 };
 
+/** `answer` is the HTTP response. `result` is the rejection reason, for telemetry. */
 export type InvalidExchange = { readonly answer: FaceResponse; readonly result: string };
 
 const common = {

@@ -8,7 +8,8 @@
  * 1. A request rejected before enrolment writes nothing. Views are authorised before enrolment.
  * 2. A rate-limited actor or owner gets a 429, which is not charged to any limit.
  * 3. On the public face, failures to find a manager for the caller have their own rate limit (`selection-windows.ts`).
- * 4. A bearer never outlives its root credential, its manager session, its `dm-reader` token or `MAX_BEARER_SECONDS`.
+ * 4. A bearer never outlives its root credential, `MAX_BEARER_SECONDS`, or what its view depends on: the attach session
+ *    of a `session-caller`, or the ID token of a `dm-reader`.
  */
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, type RandomBytes, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
@@ -215,7 +216,10 @@ async function authoriseView(
   }
 }
 
-/** Returns the key for counting failures to find a manager, or `undefined` if that limit does not apply (§10). */
+/**
+ * Returns the key for counting failures to find a manager, or `undefined` if that limit does not apply (§10). A
+ * `pinned` request names a manager instance, and an `unpinned` one lets the auth service select it.
+ */
 function selectionLimitKey(
   request: RequestedView,
   face: Face,

@@ -27,13 +27,14 @@ export type IdpOptions = IssuerKeyOptions & {
   readonly audience: string;
   /** Other clients whose tokens are accepted. */
   readonly clients?: readonly string[];
-  /** All must hold. */
+  /** Conditions on the token's claims. A token must satisfy all of them. */
   readonly rules?: readonly ClaimRule[];
   readonly algorithms?: readonly string[];
   /** Local keys to use instead of fetching them. */
   readonly keys?: JWTVerifyGetKey;
 };
 
+/** Why an ID token was rejected. "Proof" in this file's names refers to an ID token. */
 export const ProofFault = {
   TooLarge: "too-large",
   Malformed: "malformed",
@@ -118,6 +119,7 @@ type Token = { readonly ok: true; readonly payload: JWTPayload; readonly verifie
 
 function createVerifier(options: IdpOptions, audience: string[]): (idToken: string) => Promise<Token> {
   const { issuer, clients = [], rules = [], now } = options;
+  // The allowed values of the `azp` (authorised party) claim. `undefined` accepts a token without that claim.
   const allowedClients = new Set<unknown>([undefined, options.audience, ...clients]);
   const algorithms = [...(options.algorithms ?? DEFAULT_ALGORITHMS)];
   const disallowed = algorithms.find((name) => !/^(?:RS|PS|ES)(?:256|384|512)$|^EdDSA$|^Ed25519$/.test(name));

@@ -9,6 +9,7 @@
 import { createKeyedLimiter } from "../../../shared/serve/fair-share.ts";
 import { type FaceResponse, retryLaterResponse } from "./refusals.ts";
 
+/** `busy`: the total limit is reached. `busy-with-you`: this owner's share is used up. */
 export type BusyResult = { readonly answer: FaceResponse; readonly result: "busy" | "busy-with-you" };
 
 export type InFlight = {

@@ -70,7 +70,10 @@ export async function requireInstance(deps: Deps, login: InstanceLoginRow): Prom
   return { profile, expires: credential.value.exp, record };
 }
 
-/** An instance without a host has no root credential, so its connections are recorded under an id for its epoch. */
+/**
+ * The identity under which an instance's connections are recorded: that of its host. An instance that no actor hosts is
+ * its own `host` (`uid === instanceId`). It has no root credential, so it uses an id derived from its epoch.
+ */
 const hostClaims = ({ host: { owner, actor, uid }, hostCredentialId, instanceId, epoch }: InstanceLoginRow) => ({
   owner,
   actor,

@@ -5,8 +5,8 @@
  * Invariants
  * 1. The sentinel grants nothing. The signature is verified here, because the broker leaves that to the callout.
  * 2. Permissions come from the ledger at every connect, and are computed again just before the response.
- * 3. An attempt with a genuine sentinel is rate-limited by its key, so that a replaced process cannot use up its
- *    successor's allowance. Any other attempt counts against its address.
+ * 3. An attempt whose sentinel was signed by `sentinelSigner` is rate-limited by the client's key, so that a replaced
+ *    process cannot use up its successor's allowance. Any other attempt counts against its network address.
  */
 import { z } from "zod";
 import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
@@ -34,8 +34,10 @@ export type KeyAdmissionOptions = AdmissionOptions & {
 export type ClaimedIdentity = {
   readonly profile: string;
   readonly owner: string;
+  /** The `uid:` tag: an instance's ID or, for an attach session or a handle, the holder's lifecycle UID. */
   readonly instanceId: string;
   readonly userKey: string;
+  /** The public key that signed the sentinel. */
   readonly issuer: string;
 };
 
@@ -94,6 +96,7 @@ function claimOf({
   return { profile: tag("profile:"), owner: tag("owner:"), instanceId, userKey: claims.sub, issuer: verified.issuer };
 }
 
+/** Here `userKey` is the key that the broker generated for this connection, not the one in the sentinel. */
 async function admit(
   { userKey }: CalloutRequest,
   options: KeyAdmissionOptions,

@@ -1,5 +1,5 @@
 /**
- * Error responses of the exchange. Each body has a code, a message and a next step.
+ * Error responses of the token exchange. Each body has a code, a message and a next step.
  *
  * Invariant: no response echoes client input, a token or a library's error message.
  */
@@ -77,6 +77,7 @@ const RETRY_REASONS = {
     "too many failed requests from this address",
     "then retry with valid credentials",
   ],
+  // A request for a manager is pinned if it names one with `managerInstanceId`.
   "selection-pinned": [
     ErrorCode.ResourceExhausted,
     "too many requests for unavailable managers",

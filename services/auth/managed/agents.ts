@@ -30,11 +30,13 @@ import { requireRun } from "./runs.ts";
 const { Spawn, AssignRoles } = CapabilityName;
 
 type AgentRow = ActorRow & { readonly parent: NonNullable<ActorRow["parent"]> };
+/** `limit` is the most that the spawner may delegate: its grant, or for a run, what the run may currently do. */
 type Spawner = { readonly parent: ActorRow; readonly limit: ActorPermissions };
 
 export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
   const spawner = await resolveSpawner(deps, args.spawner);
-  // `cli` is the owner's own actor. An agent of that name would lock the owner out and be mistaken for a person.
+  // `CHAT_PARENT` is `cli`, the owner's own actor. An agent of that name would lock the owner out and be mistaken for a
+  // person.
   if (args.actor === CHAT_PARENT) {
     throw notExecuted(ErrorCode.Conflict, `the name ${args.actor} is reserved for people`, "choose another name");
   }
@@ -99,6 +101,7 @@ async function resolveSpawner({ ledger }: PlaneDeps, spawner: AgentEnrolArgs["sp
   return { parent: starter, limit: lists };
 }
 
+/** Returns the new agent's permissions. Throws if the spawner may not delegate them. */
 function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): ActorPermissions {
   const { actor, allowSubscribe, allowPublish, role } = args;
   const personal = args.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));

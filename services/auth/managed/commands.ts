@@ -2,7 +2,8 @@
  * Handlers of the commands with which other daemons obtain identities and credentials.
  *
  * Invariant: only the space's manager may act on agents, its workflow host on runs and its provisioner on endpoint
- * instances. Each is trusted to name the caller that it serves; that caller's permissions come from the ledger.
+ * instances. Each daemon is trusted to name the actor on whose behalf it asks; that actor's permissions come from the
+ * ledger.
  */
 import { setMaxListeners } from "node:events";
 import { AuthCommand as Name, ServiceCommand } from "../../../shared/grants/commands.ts";
@@ -33,7 +34,7 @@ const OWN_LANES = new Set([
   ...AUTHORITY_COMMANDS,
 ]);
 
-/** Each of these commands has its own concurrency limit, so that a burst of spawns cannot block the operator. */
+/** Commands in one lane share a concurrency limit. Separate lanes stop a burst of spawns blocking the operator. */
 export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");
 
 export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (event: ResumeEvent) => void) {

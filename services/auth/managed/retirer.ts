@@ -17,7 +17,7 @@ const BACKOFF = { baseMs: 1_000, capMs: 60_000, jitter: 0.5 };
 /** A retirement spends almost all of its time waiting. */
 const CONCURRENCY = 512;
 
-/** Call it once the lifecycle's grant is revoked. */
+/** Call it after the lifecycle's grant is revoked. Resolves when the gate is frozen, before the retirement ends. */
 export type Retirer = (lifecycle: LifecycleRef) => Promise<void>;
 
 export function createRetirer(deps: PlaneDeps, onEvent: (event: ResumeEvent) => void, stopping: AbortSignal): Retirer {

@@ -1,5 +1,5 @@
 /**
- * The identities of workflow runs (§14). Callers run one operation per run at a time.
+ * The identities of workflow runs (§14). Callers must not call these functions concurrently for the same run.
  *
  * Invariants
  * 1. A run may do only what both its ceiling and its starter's current grant allow.
@@ -83,7 +83,7 @@ async function ensureGrant(deps: PlaneDeps, args: RunAdmitArgs): Promise<RunGran
   return run;
 }
 
-/** Returns an active run, its starter's grant and what it may do now. Throws `permission-denied` otherwise. */
+/** Returns an active run, its starter's grant and its current permissions (`lists`), or throws `permission-denied`. */
 export async function requireRun(ledger: LedgerStore, actor: string) {
   const run = (await readRun(ledger, actor))?.value;
   if (run?.state !== "active") throw runEnded();

@@ -1,6 +1,6 @@
 /**
- * Runs the ledger steps of a user-owned service (§13.1). Only the provisioner may call, and it is trusted to have
- * checked the owner's approval.
+ * Serves `service-authority`, which runs one step on a user-owned service's instance authority (§13.1; see
+ * `AuthorityStep`). Only the provisioner may call, and it is trusted to have checked the owner's approval.
  */
 import {
   activateInstance,
@@ -47,6 +47,7 @@ export function serviceAuthorityHandlers(plane: PlaneDeps, { file, authSigner: s
 export async function runServiceStep(deps: StepDeps, { step, ...service }: StepArgs): Promise<StepAnswer> {
   const terms = { ...service, family: SERVICE_FAMILY } as const;
   switch (step.op) {
+    // Throws unless the operator has assigned the endpoint name to this owner.
     case "check-name":
       await requireName(deps, terms);
       return {};

@@ -1,4 +1,7 @@
-/** Serves the commands for instance authorities, and finishes revoking those that have expired or were interrupted. */
+/**
+ * Serves the commands for instance authorities. In the background, it revokes authorities that have expired, and
+ * finishes revocations that were interrupted.
+ */
 import { pollInterval } from "../../../shared/async/timings.ts";
 import { pause } from "../../../shared/async/wait.ts";
 import { revokeAuthority } from "../../../shared/ledger/authority/operations.ts";
@@ -41,6 +44,7 @@ export function startAuthorities(
     sentinel: (login) =>
       instanceSentinel(space, login, { account: keys.file.auth, signer: keys.authSigner, nowSeconds: nowSeconds() }),
   };
+  // Each accepts only that daemon as the caller, and runs its requests one at a time per key.
   const [forEdge, forManager] = [restrictTo(deps, EndpointName.Auth), restrictTo(deps, EndpointName.Manager)];
   const forOperator = async <T>({ principal }: Caller, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
@@ -71,7 +75,10 @@ export function startAuthorities(
 export const revokeInstanceAuthority = (deps: PlaneDeps, instanceId: string): Promise<void> =>
   deps.lifecycleQueue(instanceId, () => revokeAuthority(servingDeps(deps), instanceId));
 
-/** Throws unless the remote manager with this instance id and epoch could log in now. */
+/**
+ * Throws unless the remote manager with this instance id and epoch could log in now and, if `enrols` is given, may
+ * enrol that agent.
+ */
 export async function checkRemoteManager(
   deps: CheckDeps,
   { instanceId, epoch, enrols }: CheckArgs,

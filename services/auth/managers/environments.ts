@@ -1,6 +1,9 @@
 /**
  * Admits environments: machines or containers that run one manager with one agent, for a limited time (§13.1).
  *
+ * An environment's bootstrap file holds a short-lived secret, with which its manager registers a secret of its own.
+ * The ledger stores only the digests of these secrets.
+ *
  * Invariant: an environment has one bootstrap secret, one manager secret and one agent, ever. The first of each is
  * stored by compare-and-set.
  */
@@ -38,6 +41,7 @@ async function update(
   await ledger.cas("records", authorityKey(value.instanceId), { ...value, ...change }, revision);
 }
 
+/** Creates the instance authority. Called again with `bootstrapDigest` once the environment is running. */
 export async function admitEnvironment(deps: PlaneDeps, args: AdmitArgs): Promise<AuthorityRef> {
   const { owner, environmentId: name, expires, bootstrapDigest: digest } = args;
   const now = Math.floor(deps.now() / 1000);
@@ -76,7 +80,10 @@ export async function authenticateEnvironment(deps: PlaneDeps, proof: Environmen
   return ref;
 }
 
-/** Throws unless this is the environment's one agent. Other authorities name no agent, and pass. */
+/**
+ * Throws unless `enrols`, the agent to be enrolled, is the environment's one agent. The first call stores the digest of
+ * its secret. Does nothing for an instance authority that is not an environment's.
+ */
 export async function bindAgent(
   deps: PlaneDeps,
   found: Row<AuthorityRow>,

@@ -1,8 +1,9 @@
 /**
  * Authenticates the registration of each family of manager, and runs its step (§13.6).
  *
- * Invariant: the caller's credentials alone determine the family (personal, environment or platform manager) and the
- * owner, and so the instance. Credentials of one family never reach an instance of another.
+ * Invariant: the caller's credentials alone determine the family (a person's remote manager, an environment's manager
+ * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
+ * an instance of another.
  */
 import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
 import {
@@ -74,6 +75,7 @@ export async function registerPlatform(deps: RegistrationDeps, args: PlatformArg
   throw denied("the request does not match the platform's assignment", "start the control manager again");
 }
 
+/** `host` is the signed-in actor that runs a remote manager. Revoking that actor disconnects the manager. */
 function runStep(
   deps: RegistrationDeps,
   ref: AuthorityRef,

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A person's manager registers only on the loopback listener, as the specification requires.
- * 2. Neither route needs the access secret, which would let its holder sign in as the development issuer's user.
+ * 2. Neither route needs the access secret (`guarded: false`). A manager that was given it could also sign in as the
+ *    development issuer's user.
  */
 import { hash } from "node:crypto";
 import pLimit from "p-limit";
@@ -70,6 +71,7 @@ export function registrationRoutes(options: RegistrationRouteOptions, face: Face
     handle: async (body, peer) => {
       const { answer } = await inFlight.limitTotal(() => register(authenticate, body));
       const isAnonymous = answer === MALFORMED || Reflect.get(answer.body, "code") === ErrorCode.Unauthenticated;
+      // Replaces the answer with a 429 if this address has sent too many failed anonymous requests.
       return options.budget(answer, peer, !isAnonymous);
     },
   });

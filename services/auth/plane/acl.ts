@@ -12,6 +12,7 @@ import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { intersectChannelLists } from "./envelope.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 
+/** `credential` is the ID of a ledger credential of the actor's lifecycle. `at` is in epoch milliseconds. */
 export function aclOf(row: ActorRow, credential: string, at: number): AclRow {
   return {
     v: 1,
@@ -19,6 +20,7 @@ export function aclOf(row: ActorRow, credential: string, at: number): AclRow {
     allowSubscribe: row.allowSubscribe,
     ...(row.role === undefined ? {} : { role: row.role }),
     ...capabilitiesField(row.capabilities),
+    // The lifecycle has an inbox: durable consumers of direct messages and of copies of posts.
     durables: true,
     credential,
     at,

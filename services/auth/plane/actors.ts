@@ -60,7 +60,8 @@ export function createAdministration(deps: PlaneDeps): ActorAdministration {
     revoke: async (who) => {
       const narrowed = await writeAsPlaneHolder(() => revokeOnce(deps, who));
       const { uid } = narrowed;
-      // Waiting for the delivery service is slow, so it is outside the retry loop. New connections are already denied.
+      // Waiting for the delivery service to delete the actor's copies of posts is slow, so it is outside the retry
+      // loop. New connections are already denied.
       const [copies, retirement] = await Promise.all([
         awaitCopyRemoval(deps, narrowed),
         alsoDisconnectAgents(who, tryActorRetirement(deps, who, uid)),
@@ -166,6 +167,7 @@ export async function grantOnce(deps: PlaneDeps, grant: Grant, found: Row<ActorR
   return { actor: row, narrowed: excessPermission(row, existing) === undefined ? undefined : narrowed };
 }
 
+/** Narrows the ACL row to `row`. `instances` lists the other principals to disconnect along with the actor. */
 async function applyToAcl(deps: PlaneDeps, row: ActorRow): Promise<NarrowedAcl> {
   const { owner, actor, lifecycleUid: uid } = row;
   const revision = await narrowAcl(deps, row, uid);

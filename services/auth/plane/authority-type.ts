@@ -2,7 +2,7 @@
  * The interface through which the callout, the exchange and operator commands use the ledger.
  *
  * Invariants
- * 1. Every decision reads from the stream leader. Results are not cached.
+ * 1. Every decision reads from the stream leader. Decisions are not cached.
  * 2. `check` and `recheck` fail closed, returning a rejection instead of throwing. An unreachable ledger is
  *    `unavailable`.
  * 3. A rejection reason is one line without secrets, suitable for logs and responses.

@@ -11,7 +11,10 @@ import { createRecordConnect } from "./record-connect.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import { chooseView } from "./views.ts";
 
-/** If `read` is given, bearer checks use it instead of `deps.ledger.read`, so they can use a cheaper connection. */
+/**
+ * If `read` is given, checks of bearer tokens use it instead of `deps.ledger.read`. That lets them read on a connection
+ * with a small JWT, which costs the broker less.
+ */
 export function createAuthority(deps: PlaneDeps, read?: PlaneDeps["ledger"]["read"]): Authority & ActorAdministration {
   const enqueue = createKeyedTaskQueue();
   return {

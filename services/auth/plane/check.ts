@@ -9,8 +9,8 @@
  * 2. `recheck` normally only compares the revisions of the rows that `check` read from the auth bucket (§13.1). That is
  *    enough because a retirement writes to that bucket first. It repeats the whole check if a revision differs, or if
  *    the token has a view, since views also depend on other buckets.
- * 3. A UID that is reserved for a service is rejected (`readReservation` throws). Any other reserved UID is "ordinary".
- *    That never changes, so the result is cached.
+ * 3. A UID whose reservation row marks it as under service custody is rejected (`readReservation` throws). A UID with
+ *    any other reservation row is "ordinary". That never changes, so ordinary UIDs are cached.
  * 4. The endpoint commands that the grant allows are looked up last. If an endpoint registers after that, the actor
  *    stays connected and gets its commands at the next connect.
  */
@@ -147,7 +147,10 @@ async function decide(
   return { ok: true, actor: row.value, allowed, serviceCommands, rootExpires: root.value.exp, snapshot };
 }
 
-/** A damaged caller policy allows nothing, and does not prevent the login. */
+/**
+ * A caller policy lists the commands of user-owned services that their owners let this actor call. A damaged one allows
+ * nothing, and does not prevent the login.
+ */
 function commandsOfPolicy(policy: RawRow): AllowedCommands["commands"] | undefined {
   if (policy.kind !== "value") return undefined;
   return CallerPolicyRow.safeParse(policy.value).data?.grants.map((grant) => ({ ...grant, scatter: false }));

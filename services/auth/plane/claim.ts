@@ -34,11 +34,11 @@ export type ClaimState =
   | { readonly kind: "outrun" }
   /** A scanner or task failed, so all plane work has stopped. */
   | { readonly kind: "lost"; readonly cause: unknown }
-  /** Released voluntarily, to renew the scanners' credentials before they expire. */
+  /** Released voluntarily: at shutdown, or to renew the scanners' credentials before they expire. */
   | { readonly kind: "let-go" }
   | { readonly kind: "failed"; readonly cause: unknown };
 
-/** The two scanner connections, named after what they scan. */
+/** The two scanner connections. `ledger` and `records` are their IDs, named after what each scans. */
 export type ClaimConnections = {
   readonly ledger: ConnectionTuple;
   readonly records: ConnectionTuple;
@@ -78,7 +78,7 @@ export type Claim = {
   readonly stop: () => Promise<void>;
 };
 
-/** Ends a claim that another process may be better able to serve. */
+/** The holder's ledger scans keep failing. It releases the claim and lets a standby try first (invariant 5). */
 export class ScansFailingError extends Error {}
 
 const RETRY_MS = pollInterval(2000);

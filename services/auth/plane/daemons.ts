@@ -1,7 +1,7 @@
 /**
  * Records other daemons' credentials in the ledger. They mint their own, but only the auth service writes the ledger.
  *
- * Invariant: only the daemons listed here are accepted, and only under the space's system owner.
+ * Invariant: only the daemons listed here are accepted, and only under the space's system owner (`isReservedOwner`).
  */
 import { recordDaemonRows } from "../../../shared/ledger/credentials/daemon-credentials.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -12,6 +12,7 @@ import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const ALLOWED_DAEMONS: ReadonlySet<string> = new Set(["provisioner", "delivery"]);
 
+/** Returns a new epoch if `args.begin` is set, as it is when the daemon starts. */
 export async function recordDaemonCredentials(
   deps: PlaneDeps,
   caller: Caller,

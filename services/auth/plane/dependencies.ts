@@ -40,7 +40,7 @@ export type PlaneDeps = {
   readonly executor: () => Executor;
   /** Checks whether a connection in this account is still open. */
   readonly connectionLiveness: (tuple: ConnectionTuple) => Promise<Liveness>;
-  /** Returns a client for the plane holder, if one is available. */
+  /** Returns a client, if one is available, that forwards requests to the process that holds the plane. */
   readonly plane: () => RemotePlane | undefined;
   /** Creates a lifecycle's durable consumers. Idempotent. */
   readonly makeDurables: (who: Principal, uid: string, role: string | undefined) => Promise<void>;
@@ -53,13 +53,13 @@ export type PlaneDeps = {
   readonly evictAndVerify: (who: Principal) => Promise<PrincipalConnections>;
   /** Waits briefly for the delivery service to delete message copies that this ACL revision forbids. True if done. */
   readonly waitForCopySweep: (who: Principal, uid: string, revision: number) => Promise<boolean>;
-  /** Closes every connection admitted before the call. Returns true if that is confirmed. */
+  /** Closes the current connections of a principal that may reconnect. Returns true if that is confirmed. */
   readonly endConnections: (who: Principal) => Promise<boolean>;
   /** Serialises retirements and takeovers per lifecycle UID within this process. */
   readonly lifecycleQueue: KeyedTaskQueue;
   /** Deletes a retired lifecycle's resources. Idempotent. */
   readonly removeResources: (who: Principal, uid: string) => Promise<void>;
-  /** Rejects undecided work for a retiring lifecycle. Without it, such work fails the retirement. */
+  /** Rejects undecided work for a retiring lifecycle. If this is unset, such work fails the retirement. */
   readonly settleObligation?: Settle;
   /** Returns the last sequence of each stream, to be recorded on retirement. */
   readonly frontiers: () => Promise<Readonly<Record<string, number>>>;

@@ -1,6 +1,7 @@
 /**
- * Lets the user of a local space spawn agents, start runs and approve requests without a grant. The capabilities are
- * stored in the grant of that user's `cli` actor, so `cotal actor narrow` can remove them.
+ * Automatically lets the development issuer's user spawn agents, start runs, approve requests and assign roles. The
+ * capabilities are stored in the grant of that user's `cli` actor (`developer`), so `cotal actor narrow` can remove
+ * them.
  */
 import { type Principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
 import {
@@ -15,7 +16,7 @@ import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 
 const UPGRADE_DONE = ledgerKey.stage("upgrade-developer-capabilities");
 
-/** Returns any other actor's row unchanged. */
+/** Adds the capabilities if `row` is the developer's and they all fit. Returns any other row unchanged. */
 export function withDeveloperCapabilities(developer: Principal | undefined, row: ActorRow): ActorRow {
   if (developer === undefined || !samePrincipal(developer, row)) return row;
   if (row.kind !== "interactive" || row.parent !== undefined) return row;

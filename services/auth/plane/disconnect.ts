@@ -30,7 +30,10 @@ export async function disconnectHolders(
   );
 }
 
-/** The principals of the endpoint instances that a lifecycle hosts, except those that `capabilities` still allow. */
+/**
+ * The principals of the endpoint instances that a lifecycle hosts. If its `capabilities` are given, omits the instances
+ * that they still allow it to host.
+ */
 export async function hostedInstances(
   { ledger, now }: Pick<PlaneDeps, "ledger" | "now">,
   uid: string,
@@ -49,8 +52,8 @@ export async function hostedInstances(
 }
 
 /**
- * Closes the connections of an owner's managed agents that their ancestors' grants no longer permit. If that cannot be
- * confirmed, those connections still end when their bearer expires.
+ * Closes the connections of an owner's managed agents that their ancestors' grants no longer permit. If the closing
+ * cannot be confirmed, those connections still end when their bearer expires.
  */
 export async function disconnectExcessAgents({ ledger, endConnections }: PlaneDeps, owner: string): Promise<void> {
   const keys = await ledger.keys("auth", actorKey.actorsOf(owner));

@@ -59,7 +59,7 @@ export async function enrol(
   }
 }
 
-/** Creates the actor row and lifecycle on behalf of another instance, which has authenticated the caller. */
+/** Creates the actor row and lifecycle on behalf of another auth process, which has authenticated the caller. */
 export async function enrolForwarded(
   deps: PlaneDeps,
   enqueue: KeyedTaskQueue,
@@ -184,7 +184,7 @@ export function assertNotReservedName({ actor }: Principal): void {
   throw notExecuted(ErrorCode.PermissionDenied, `${actor} is a reserved name`, "choose another name");
 }
 
-/** Creates the actor row on first sign-in, under the `auto` policy. */
+/** Creates the actor row on first sign-in. Throws unless the policy is `auto`, which needs no prior grant. */
 async function createActorRow(deps: PlaneDeps, who: Principal, signIn: ForwardedSignIn): Promise<Row<ActorRow>> {
   const { ledger, policy, defaults, actorsPerOwner } = deps;
   if (signIn.by === "agent") throw invalidAgentSecret();

@@ -3,11 +3,11 @@
  * it may create identities. Contains both the client and the handlers.
  *
  * Invariants
- * 1. Only this space's auth service may call. The caller authenticates the user, and the plane holder checks the grant
- *    again.
+ * 1. Only this space's auth service may call. The forwarding process authenticates the user, and the plane's holder
+ *    checks the grant again.
  * 2. No ID token, secret or bearer is forwarded.
- * 3. Requests are retried during a failover. The number waiting is limited, to leave capacity for enrolled actors, who
- *    do not need the plane.
+ * 3. Requests are retried during a failover. The number waiting is limited, to leave capacity for the sign-ins of
+ *    actors that are already enrolled, which are not forwarded.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Call } from "../../../shared/client/rpc/caller.ts";

@@ -65,7 +65,7 @@ async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId:
     const isReady = status?.value.state === "ready" && (await readHead(ledger, daemon))?.value.state === "active";
     return isReady ? { instanceId, principal: daemon, epoch: status.value.epoch } : undefined;
   }
-  // Clients reach a remote manager through the space's own, so it is never selected.
+  // `authorityFamily` marks a remote manager. It is never selected, because clients reach it through the space's own.
   if (gate?.value.authorityFamily !== undefined) return undefined;
   const principal = parseDotForm(gate?.value.principal ?? "");
   if (gate === undefined || principal === undefined) return undefined;

@@ -15,7 +15,10 @@ import type { PlaneDeps } from "./dependencies.ts";
 export type NarrowedAcl = {
   readonly principal: Principal;
   readonly uid: string;
-  /** Endpoint instances that the actor may no longer host, and the connections of its sessions and handles. */
+  /**
+   * Other principals to disconnect: endpoint instances that the actor may no longer host, and those under which its
+   * attach sessions and handles connect.
+   */
   readonly instances: readonly Principal[];
   /** Revision of the ACL row. `undefined` if there is none, in which case no copies were ever written. */
   readonly revision: number | undefined;

@@ -52,6 +52,7 @@ async function retiringHeads({ ledgerPage }: Deps, from?: number): Promise<Unfin
   });
 }
 
+/** `free` means that the row has no unfinished operation. */
 type Classification = UnfinishedOperation | "free" | "unreadable";
 
 async function classifyPage(

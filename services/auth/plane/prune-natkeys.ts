@@ -8,8 +8,8 @@
  *    also bounded, and removes nothing.
  * 3. A corrupt row fails startup or stops a running plane. No later row is removed, because whatever wrote it may have
  *    written more.
- * 4. Rows with a `service` field are kept regardless of `exp` and counted separately. Only service retirement, which is
- *    not implemented, may remove them.
+ * 4. Rows with a `service` field, which record an endpoint instance's connection, are kept regardless of `exp` and
+ *    counted separately. Only service retirement, which is not implemented, may remove them.
  */
 import { pause } from "../../../shared/async/wait.ts";
 import { isConflict } from "../../../shared/broker/errors.ts";
@@ -52,6 +52,7 @@ export type PruneDeps = {
 export const TOLERANCE_SECONDS = 60;
 /** A batch is read sequentially, then purged in parallel. */
 export const BATCH_ROWS = 256;
+/** The maximum number of rows that the startup check reads. */
 export const CHECK_ROWS = 2048;
 /** Pause between batches, to limit broker load. It still allows over 1,000 rows per second. */
 const PAUSE_MS = 100;

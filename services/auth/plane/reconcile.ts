@@ -30,6 +30,7 @@ export async function reopenAbandonedGate(deps: Deps, who: Principal, uid: strin
   if (takeoverRow?.value.lifecycleUid !== uid) {
     throw notExecuted(ErrorCode.Conflict, `${gateStatus}, and the process running it was never recorded`, next);
   }
+  // The IDs of the executor's two scanner connections (invariant 1).
   const { ledger, records } = takeoverRow.value.executor;
   const liveness = combineLiveness(
     ...(await Promise.all([deps.connectionLiveness(ledger), deps.connectionLiveness(records)])),

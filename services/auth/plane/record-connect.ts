@@ -34,7 +34,7 @@ export function createRecordConnect(deps: RecordDeps): Authority["recordConnect"
   const synced = new LRUCache<string, CheckSnapshot["actorRevision"]>(CACHE_OPTIONS);
   const syncIfNeeded = async (checked: PassedCheck): Promise<void> => {
     const { act, actorRevision } = checked.snapshot;
-    // A view reads no channels, so it must not change the actor's read ACL.
+    // A view has none of the actor's channel permissions, so it must not change the actor's read ACL.
     if (act.view !== undefined || synced.get(act.credentialId) === actorRevision) return;
     await syncAcl(deps, checked);
     synced.set(act.credentialId, actorRevision);

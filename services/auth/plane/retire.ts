@@ -3,7 +3,7 @@
  * then frees the actor's name. Any process can resume an interrupted retirement.
  *
  * Invariants
- * 1. A lifecycle has one retirement operation ID, and only one run of it at a time.
+ * 1. A lifecycle has one retirement operation ID, and a process runs only one attempt at it at a time.
  * 2. The name is freed only after cleanup, which starts only once nothing is connected.
  * 3. Disconnection is confirmed, never inferred from elapsed time. The check starts after the last credential is
  *    revoked and after any login then in progress has finished.
@@ -28,7 +28,7 @@ import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
 
 /**
  * Retirement needs a head, which a lifecycle that was never activated lacks. This creates one by starting an activation
- * and aborting it before the gate opens. Once that is retired, a delayed sign-in cannot activate the lifecycle.
+ * and aborting it before the gate opens. Once the head is retired, a late sign-in cannot activate the lifecycle.
  */
 export async function activateForRetirement(deps: PlaneDeps, request: ActivationRequest): Promise<void> {
   const head = await readHead(deps.ledger, request.principal);
@@ -116,6 +116,7 @@ export async function tryActorRetirement(deps: PlaneDeps, who: Principal, uid: s
 }
 
 async function complete(deps: PlaneDeps, who: Principal, uid: string, opId: string): Promise<void> {
+  // Each stream's last sequence, which the ledger records with the retirement.
   const streams = await deps.frontiers();
   await retryLedgerConflicts(deps, () =>
     completeRetirement(

@@ -1,6 +1,7 @@
 /**
- * The two connections on which the authority plane scans the ledger, one per bucket (§13.13). They also show that the
- * process is alive: its claim row (`claim.ts`) names them, and another process may take over once both are gone.
+ * The two connections on which the authority plane scans the ledger, one per bucket (§13.13): `ledger` scans the
+ * `auth` bucket, and `records` the `records` bucket. They also show that the process is alive: its claim row
+ * (`claim.ts`) names them, and another process may take over once both are gone.
  *
  * Invariants
  * 1. Both are opened before the claim is acquired, but scan nothing until the claim row names them.

@@ -9,6 +9,7 @@ import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-
 import { mayServeSessions } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
+/** The session that the actor asks for. `epoch` is that of the manager instance that serves it. */
 export type SessionClaim = {
   readonly endpoint: string;
   readonly sessionId: string;

@@ -12,7 +12,10 @@ import { type Principal, dotForm } from "../../../shared/protocol/base/principal
 import type { PlaneDeps } from "./dependencies.ts";
 import { assertDisconnected, disconnectLifecycle } from "./retire.ts";
 
-/** Returns the new epoch. Throws until the previous epoch's connections are confirmed closed. */
+/**
+ * Ends `epoch` (by default the current one) and returns the new epoch. Throws if the old epoch's connections are not
+ * yet confirmed closed.
+ */
 export async function takeOverActor(
   deps: PlaneDeps,
   who: Principal,

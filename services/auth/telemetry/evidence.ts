@@ -6,7 +6,7 @@ import type { PruneEvent } from "../plane/prune-natkeys.ts";
 
 export type EvidenceTelemetry = {
   readonly onPrune: (event: PruneEvent) => void;
-  /** A corrupt row has stopped the space's authority plane. */
+  /** Pruning found a corrupt row, so this process stops ("fences") the space's authority plane. */
   readonly onFence: (cause: CotalError) => void;
 };
 

@@ -18,11 +18,13 @@ export type AnycastEvent =
   /** A notice was published: the direct message that tells a sender who took its request. */
   | { readonly kind: "noticed" }
   | { readonly kind: "notice-failed"; readonly cause: unknown }
+  /** `untaken` counts, per role, the requests that were delivered to a holder but never taken. */
   | { readonly kind: "swept"; readonly swept: AnycastSweepResult; readonly untaken: readonly Untaken[] }
   | { readonly kind: "sweep-failed"; readonly cause: unknown };
 
 export type AnycastOptions = {
   readonly space: string;
+  /** The delivery service's own principal, which sends the notices. */
   readonly me: Principal;
   readonly front: NatsConnection;
   readonly store: NatsConnection;

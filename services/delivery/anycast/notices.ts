@@ -5,7 +5,8 @@
  * Invariants
  * 1. A notice is removed from its row only after it is published. After a crash in between, the next publisher finds
  *    the notice in the stream, even much later, and does not repeat it (`publishOnce` in `store.ts`).
- * 2. Work on one row never overlaps in a process. Two processes may publish a notice, with identical id and bytes.
+ * 2. Queued work on one row never overlaps in a process. The sweep (which calls `settle` directly) or another process
+ *    may publish the same notice concurrently, with identical id and bytes.
  * 3. Failures are retried with backoff. Rows that do not fit in the in-memory queue are left to `sweep.ts`.
  */
 import { backoffDelay } from "../../../shared/async/backoff.ts";

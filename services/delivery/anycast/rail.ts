@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A take is dropped and counted if its reply subject is not under its own subject, or if it is a stored message that
- *    the broker was tricked into delivering here.
+ *    a client made the broker deliver here by naming this subject as its reply subject.
  * 2. The role and holder come from the subject, which the broker has authorised. A body that names another holder gets
  *    `mismatch`.
  * 3. Concurrency is limited overall and per holder. Takes over the limit get `busy`.

@@ -3,8 +3,8 @@
  * it. Requests wait in the TASK stream (the queue). One that is taken or cancelled also gets a KV row (`row.ts`).
  *
  * Invariants
- * 1. The queue's creation time is read before and after the request and must match, so a decision never mixes data from
- *    a stream and its replacement (`readSnapshot`).
+ * 1. The queue's creation time is read before and after reading a request and must match, so a decision never mixes
+ *    data from a stream and its replacement (`readSnapshot`).
  * 2. The row is the source of truth. A conflict or an unknown write outcome is resolved by reading it again.
  * 3. A cancel records `removal: "pending"` before it deletes the message, so any process can finish it.
  * 4. Callers learn nothing about other senders' requests.
@@ -44,7 +44,7 @@ export type RequestsDeps = {
   readonly lastNotice: (sender: string) => Promise<number>;
 };
 
-/** A validated take. The role and holder come from the subject. */
+/** A validated take. The role and holder come from the NATS subject on which it arrived. */
 export type IncomingTake = { readonly role: string; readonly holder: string; readonly body: TakeRequest };
 
 export type Requests = {

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A row is created once and updated only by compare-and-set, so exactly one of a racing take and cancel wins.
- * 2. The sender is told who took the request by a direct message, a notice. It stays in `owed` until it is published.
+ * 2. The sender is told who took the request by a direct message, called a notice. A notice stays in `owed` until it
+ *    is published.
  * 3. Client-supplied values are bounded, so a row always fits in its bucket.
  */
 import { z } from "zod";
@@ -47,7 +48,9 @@ export const TakenRow = z.strictObject({
   ...base,
   state: z.literal("taken"),
   taker: Party,
+  /** JetStream's delivery count at the latest take. */
   count: counter,
+  /** The holder that had the request before it was redelivered to `taker`. */
   previous: Party.optional(),
 });
 export type TakenRow = z.infer<typeof TakenRow>;
@@ -90,7 +93,10 @@ export type Decision =
   | { readonly kind: "write"; readonly row: TakenRow }
   | { readonly kind: "refused"; readonly code: TakeCode };
 
-/** Decides a take (§8.1). `count` is JetStream's delivery count, so a higher one supersedes an earlier take. */
+/**
+ * Decides a take (§8.1). `count` is JetStream's delivery count, so a higher one supersedes an earlier take. When a new
+ * row replaces one from before a stream rollback, `firstNoticeNumber` continues its numbers, to keep notice IDs unique.
+ */
 export function decideTake(
   found: AnycastRow | undefined,
   request: StoredRequest & { readonly id: string },

@@ -1,5 +1,6 @@
 /**
- * Storage for role requests (§8.1), behind an interface that tests also implement in memory.
+ * Storage for role requests (§8.1), behind an interface that tests also implement in memory. A request is a message
+ * in the queue (the TASK stream). Its row is a KV entry that records who took it, or that it was cancelled.
  *
  * Invariants
  * 1. Reads that guard a decision go to the stream leader. A full scan may be stale, because the writes based on it are
@@ -39,6 +40,7 @@ export type ScannedRequestRow = {
   readonly row: AnycastRow | "unreadable";
 };
 
+/** A direct message that tells a request's sender who took the request. */
 export type Notice = {
   readonly subject: string;
   readonly id: string;
@@ -48,14 +50,14 @@ export type Notice = {
 };
 
 export type AnycastStore = {
-  /** Creation time of the queue (the TASK stream), exactly as the broker reports it. */
+  /** Creation time of the queue, exactly as the broker reports it. This is the queue's epoch. */
   readonly created: () => Promise<string>;
   readonly queue: () => Promise<{ readonly created: string; readonly firstSeq: number }>;
   readonly request: (seq: number) => Promise<StoredRequest | undefined>;
   /** Returns false if the request did not exist. */
   readonly deleteRequest: (seq: number) => Promise<boolean>;
   readonly row: (key: string) => Promise<FoundRow | undefined>;
-  /** Rows for this sequence, one for each time the queue was created. Returns up to `MAX_EPOCHS`, in write order. */
+  /** Rows for this sequence, at most one for each epoch of the queue. Returns up to `MAX_EPOCHS`, in write order. */
   readonly rowsAt: (seq: number) => Promise<FoundRow[]>;
   readonly create: (key: string, row: AnycastRow) => Promise<number>;
   readonly cas: (key: string, row: AnycastRow, revision: number) => Promise<number>;

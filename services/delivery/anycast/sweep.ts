@@ -69,6 +69,7 @@ export async function sweepAnycast(deps: AnycastSweepDeps): Promise<AnycastSweep
   return { ...tally, taken, ...(cause === undefined ? {} : { cause }) };
 }
 
+/** `epoch` is the stream's creation time, as in row keys. A row with another epoch is from an earlier stream. */
 type Queue = { readonly epoch: string; readonly firstSeq: number };
 
 async function sweepRow(

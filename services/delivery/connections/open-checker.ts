@@ -31,6 +31,7 @@ export function openConnectionChecker(
     const { info } = front.nc;
     return info === undefined ? undefined : { server: info.server_id, cid: info.client_id };
   };
+  // `file` is the space file in the service's key folder. These fields identify the space's three NATS accounts.
   const deps = { gather, accounts: [file.front, file.store, file.auth], self };
   return createConnectionChecker({
     scan: coalesceScans(async (wanted) => {

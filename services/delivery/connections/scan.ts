@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A scan is complete only if the server list was complete and identical before and after, every server listed all
- *    its connections, each connection has a name, and this service's own connection was among them.
+ *    its connections, each connection has a name (its principal, as `owner.actor`), and this service's own connection
+ *    was among them.
  * 2. An incomplete scan still returns what it found.
  */
 import pLimit from "p-limit";
@@ -16,7 +17,7 @@ import {
 import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";
 import { type Server, listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
 
-/** Identifies a connection. A server never reuses a `cid`. */
+/** Identifies a connection. `cid` is the server's ID for it, which that server never reuses. */
 export type ConnectionRef = { readonly server: string; readonly cid: number };
 
 export type ConnectionScan = {

@@ -30,9 +30,13 @@ export type BackfillDeps = {
   readonly commit: (joins: readonly [number, number][]) => Promise<void>;
 };
 
-/** Backfills all pending joins. The caller must commit the last batch with the returned progress. */
+/**
+ * Backfills the joins among `unfinished`, the memberships that are joining or leaving. The caller must commit the last
+ * batch with the returned progress.
+ */
 export async function backfillJoins(deps: BackfillDeps, unfinished: readonly Member[]): Promise<[number, number][]> {
   const { view, batching } = deps;
+  // `batching.row()` is the group's marker.
   const copiedUpTo = new Map(batching.row().joins ?? []);
   const joining = unfinished.filter(({ row }) => row.state === "joining");
   // Resume started joins first, so that later joins skip the posts that those have copied.

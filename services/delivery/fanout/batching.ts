@@ -1,5 +1,5 @@
 /**
- * Stores copies in atomic batches, together with the group's marker.
+ * Stores copies in atomic batches, together with the member group's marker: the position up to which posts are copied.
  *
  * Batches are pipelined. While one is being stored, the next one's copies are staged on the broker, and only its marker
  * waits.
@@ -47,10 +47,12 @@ export type CopyBatcherDeps = {
   readonly nc: NatsConnection;
   readonly writer: Writer;
   readonly location: MarkerLocation;
+  /** The number of member groups in the space. */
   readonly groups: number;
   readonly onStored: (marker: Marker, counts: BatchCounts) => void;
 };
 
+/** `claimed` is the marker as stored when this writer took over the group. */
 export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyBatcher {
   const { nc, writer, location, groups, onStored } = deps;
   const { dlv: copyStream } = spaceNames(location.space);

@@ -39,6 +39,7 @@ export async function claim(
 ): Promise<ClaimedGroup> {
   const { nc, space, group, groups, writer, onEvent } = options;
   const current = await findMarker(options, stopping);
+  // If the stream's age limit removed the marker, continue from its saved copy.
   const found = current.row === undefined ? ((await readExpiredMarker(options)) ?? current) : current;
   // The rewind calls move saved sequences back if a stream has lost its newest messages, as after a power cut.
   const stored = found.row && (await rewindMarker(options, found.row, found.timeMs));
@@ -78,7 +79,7 @@ function groupCountChanged({ group, groups }: GroupWriterOptions): CotalError {
   );
 }
 
-/** A new group starts at the end of CHAT. A group that lost its marker starts at its earliest join cursor. */
+/** A new group starts at the end of CHAT. One that lost its marker starts where its earliest member joined. */
 async function initialRow(options: GroupWriterOptions, view: View): Promise<MarkerRow> {
   const { nc, space, instanceId } = options;
   const { lastSeq } = await streamState(nc, spaceNames(space).chat);

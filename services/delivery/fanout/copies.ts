@@ -4,7 +4,7 @@
  * Invariants
  * 1. A copy has the post's payload, and headers for its source, its kind and the per-member limit. The sender's headers
  *    are dropped, including the message id, because a duplicate id would abort the whole batch.
- * 2. Targets are sorted by key, so any writer can resume a post that spans several batches.
+ * 2. Targets are sorted by lifecycle, so any writer can resume a post that spans several batches.
  * 3. A target's current read list covers the channel.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -25,7 +25,9 @@ export type Post = {
   readonly key: string | undefined;
 };
 
+/** A recipient of copies. */
 export type Target = {
+  /** The lifecycle's key, `owner.actor.uid`. */
   readonly lifecycle: string;
   readonly uid: string;
   /** The subject for this member's copies. */
@@ -63,6 +65,7 @@ export function sortTargets(targets: Target[]): Target[] {
   return targets.sort((a, b) => (a.lifecycle < b.lifecycle ? -1 : 1));
 }
 
+/** Builds a target without memberships, so `shouldReceive` does not apply to it. */
 export function targetOf(space: string, lifecycle: string): Target {
   const parsed = parseLifecycle(lifecycle);
   if (parsed === undefined) throw new TypeError("not a lifecycle");
@@ -73,6 +76,7 @@ export function shouldReceive({ rows }: Target, sequence: number): boolean {
   return rows.some((row) => wasMemberAt(row, sequence));
 }
 
+/** `limit` is how many copies the stream currently retains for one member. */
 export function copyHeaders({ entry }: Post, kind: CopyKind, limit: string): Readonly<Record<string, string>> {
   return {
     [Header.SourceSubject]: entry.subject,

@@ -43,7 +43,7 @@ export type GroupLeaseOptions = {
 
 export type GroupLeases = {
   readonly groups: number;
-  /** `undefined` for a group that this process does not write. */
+  /** The group's queue of membership changes, or `undefined` if this process does not write the group. */
   readonly requests: (group: number) => Requests | undefined;
   /** Resolves after the stop signal, once all leases are released. */
   readonly ended: Promise<void>;
@@ -155,7 +155,7 @@ async function runWriter(
     } catch (thrown) {
       onEvent({ type: "failed", group: n, error: toCotalError(thrown) });
       // A conflict means that another writer claimed the marker. Stop if a renewal shows that the lease is lost too.
-      // If the renewal cannot reach the broker, assume that the lease is still held.
+      // If the renewal cannot reach the broker, assume that the lease is still held. `renew(true)` marks it as ready.
       if (isCode(thrown, ErrorCode.Conflict) && !(await lease.renew(true).catch(() => true))) return;
       retries = performance.now() - startedAt > BACKOFF.capMs ? 0 : retries + 1;
       await pause(backoffDelay(BACKOFF, retries), signal);

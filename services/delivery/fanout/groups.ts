@@ -44,6 +44,7 @@ export type GroupsOptions = {
   /** Reads the configured group count. */
   readonly setting: GroupCountSetting;
   readonly instanceId: string;
+  /** This process as a holder of leases. */
   readonly who: LeaseHolder;
   /** Number of processes serving the space, including this one. */
   readonly peers: number;
@@ -189,7 +190,7 @@ async function regroupWithLease(options: GroupsOptions, { wakeSignal, stopping }
 async function wrongInstanceError(nc: NatsConnection, location: LeaseId, me: string): Promise<CotalError> {
   // A lease's `holder` has the form `uid.epoch.instanceId`.
   const [, , instanceId] = (await readLease(nc, location))?.row.holder.split(".") ?? [];
-  // The lease may still name an earlier run of this instance.
+  // The lease may still name this instance from before it restarted.
   if (instanceId === undefined || instanceId === me) return noWriterError();
   return new CotalError(ErrorCode.FailedPrecondition, "another delivery instance serves this member's group", {
     outcome: Outcome.NotExecuted,

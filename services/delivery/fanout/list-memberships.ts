@@ -19,6 +19,7 @@ export async function listMemberships(
   cursor: number | undefined,
 ): Promise<DurableListAnswer> {
   const page = await rowPage(nc, spaceNames(space).bucket.members, {
+    // A membership's key is its lifecycle's ACL key followed by a digest of the channel.
     filter: `${ledgerKey.acl(principal, uid)}.*`,
     limit: PAGE,
     via: "leader",

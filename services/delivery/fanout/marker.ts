@@ -19,7 +19,7 @@ export type Marker = { readonly row: MarkerRow; readonly seq: number };
 
 const NEVER_EXPIRES = { [Header.Ttl]: "never" } as const;
 
-/** Writes the marker outside a batch. */
+/** Writes the marker on its own. `expectedSeq` is the current marker's stream sequence, or 0 if there is none. */
 export async function writeMarker(
   writer: Writer,
   { space, group }: MarkerLocation,
@@ -36,6 +36,7 @@ export async function writeMarker(
   return { row, seq };
 }
 
+/** The marker as a message of an atomic batch of copies. The batch aborts unless the marker is at `expectedSeq`. */
 export function markerMessage({ space, group }: MarkerLocation, row: MarkerRow, expectedSeq: number): BatchMessage {
   return {
     subject: spaceSubjects(space).dlvMarker(group),

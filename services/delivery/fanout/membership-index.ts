@@ -25,6 +25,7 @@ export type MembershipIndex = {
   readonly set: (member: Member) => void;
   readonly remove: (key: string) => void;
   readonly get: (key: string) => Member | undefined;
+  /** All memberships of one lifecycle. */
   readonly of: (lifecycle: string) => readonly Member[];
   /** Usage of the lifecycle and of its owner. */
   readonly usage: (lifecycle: Lifecycle) => { readonly own: MembershipUsage; readonly owners: MembershipUsage };

@@ -1,6 +1,6 @@
 /**
- * Limits on memberships. A writer keeps all of its group's rows in memory, including ended ones, so unbounded growth
- * would crash every process that took over the group.
+ * Limits on channel memberships. A fan-out writer keeps all of its member group's rows in memory, including ended ones,
+ * so unbounded growth would crash every process that took over the group.
  */
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { MembershipUsage } from "./membership-index.ts";

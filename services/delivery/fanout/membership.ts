@@ -1,5 +1,5 @@
 /**
- * Applies joins and leaves inside the group's fan-out loop, which orders them relative to posts (§7).
+ * Applies joins and leaves inside a member group's fan-out loop, which orders them relative to posts (§7).
  *
  * A change takes three writes: the membership row becomes `joining` or `leaving`, `commit` stores the group's fan-out
  * position (its marker) with copies of any posts that a new member missed, and the row becomes `joined` or `left`.
@@ -20,7 +20,7 @@ import { type MembershipStepDeps, joinStep, leaveStep, joinDeniedError, membersh
 import type { Request } from "./requests.ts";
 import type { View } from "./view.ts";
 
-/** Maximum changes per round, which bounds the marker's size. */
+/** Maximum changes started per round (one call of `changeMemberships`), which bounds the marker's size. */
 const MAX_ROUND = 256;
 
 export type MembershipDeps = MembershipStepDeps & BackfillDeps;

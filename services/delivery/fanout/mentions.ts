@@ -4,8 +4,8 @@
  * Invariants
  * 1. A name shared by several lifecycles resolves only if exactly one of them is online.
  * 2. At most `MAX_MENTIONS` names per post are resolved.
- * 3. A target's read list must cover the channel.
- * 4. Presence is read at most once per lifecycle and page of posts, so a flood of mentions cannot stall the group.
+ * 3. A mentioned lifecycle's read list must cover the channel.
+ * 4. Presence is read at most once per lifecycle and page of posts, so a flood of mentions cannot stall fan-out.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { isKvTombstone, leaderLast } from "../../../shared/broker/storage/reads.ts";
@@ -44,15 +44,17 @@ export function createPresenceCache(nc: NatsConnection, space: string): Presence
 
 export type MentionDeps = {
   readonly space: string;
+  /** This writer's member group. `groups` is the number of groups. */
   readonly group: number;
   readonly groups: number;
+  /** The fan-out writer's in-memory copy of memberships, read lists and names. */
   readonly view: View;
   readonly presence: PresenceCache;
   /** Called for each unknown or ambiguous name. */
   readonly onUnresolved: () => void;
 };
 
-/** Returns the mentioned targets in this group, in order. */
+/** Returns the mentioned lifecycles in this member group that should get a copy, sorted. */
 export async function mentionTargets(deps: MentionDeps, { message, channel }: Post): Promise<Target[]> {
   const { space, group, groups, view, onUnresolved } = deps;
   const names = [...new Set((message.mentions ?? []).map((name) => name.toLowerCase()))].slice(0, MAX_MENTIONS);

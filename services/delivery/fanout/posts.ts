@@ -1,5 +1,5 @@
 /**
- * Reads CHAT in order, prefetching one page.
+ * Reads CHAT, the stream of all channel posts, in order, prefetching one page.
  *
  * Invariants
  * 1. No stored post is skipped. A missing sequence was removed from CHAT before it was read.

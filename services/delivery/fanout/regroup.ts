@@ -7,7 +7,7 @@
  *
  * Invariants
  * 1. Every step is a compare-and-set based on stored state, so it is safe after a crash and in concurrent processes.
- * 2. Sealing stops the group's fan-out writer: its batch aborts, and it cannot claim the marker again.
+ * 2. Sealing stops the group's fan-out writer: its atomic batch of copies aborts, and it cannot claim the marker again.
  * 3. The final batch also sets the markers of removed groups to `retired`, so that nothing more is written for them.
  * 4. A join whose backfill has started is finished by its old group, to avoid duplicates. Other joins are finished by
  *    the new group.

@@ -10,6 +10,7 @@ import type { Membership } from "../../../shared/protocol/api/delivery-shapes.ts
 import type { Lifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
 import { type BackfillBudget, createBackfillBudget } from "./backfill-budget.ts";
 
+/** `pattern` is a channel or a family. `cursor` is the join position: later posts must be delivered. */
 export type Change =
   | { readonly kind: "join"; readonly lifecycle: Lifecycle; readonly pattern: string; readonly cursor: number }
   | { readonly kind: "leave"; readonly lifecycle: Lifecycle; readonly pattern: string };
@@ -28,6 +29,7 @@ export type Requests = {
   /** Only the queued requests that `admitAfter` has marked as ready. */
   readonly waiting: () => readonly Request[];
   readonly rejectAll: (error: CotalError) => void;
+  /** Rate-limits the posts that this group's joins may backfill. */
   readonly backfillBudget: BackfillBudget;
 };
 

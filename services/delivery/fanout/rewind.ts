@@ -71,6 +71,7 @@ export async function rewindMemberships(deps: RewindDeps, view: View, position: 
   }
 }
 
+/** Returns `from`, or an earlier position if the stream has been rolled back past it since `storedAtMs`. */
 async function rewind(
   { space, writer, onEvent }: RewindDeps,
   { stream, validate }: PositionValidator,

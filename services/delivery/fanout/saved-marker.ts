@@ -1,7 +1,8 @@
 /**
  * Saves a second copy of a group's marker in the leases bucket, which has no age limit.
  *
- * A starting broker ignores `Nats-TTL: never` and can remove a marker that is older than the delivery age limit.
+ * The original is in the stream of copies, exempt from that stream's age limit through `Nats-TTL: never`. A starting
+ * broker ignores this header, and can remove a marker that is older than the limit.
  * Without the saved marker, the next writer would repeat every copy made since each member joined.
  *
  * Invariants
@@ -62,6 +63,7 @@ export async function readExpiredMarker(options: GroupWriterOptions): Promise<St
   const { config, created, firstSeq } = await streamState(nc, spaceNames(space).dlv);
   // Expired, not lost: the stream of copies (`dlv`) predates the save, and its start has moved past the marker.
   const hasExpired = numberIn(config, "max_age") > 0 && Date.parse(created) <= entry.timeMs && firstSeq > saved.seq;
+  // `seq` is 0 because the stream no longer has a marker.
   return hasExpired ? { row: saved.row, seq: 0, timeMs: entry.timeMs } : undefined;
 }
 

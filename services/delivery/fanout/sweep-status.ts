@@ -1,6 +1,7 @@
 /**
  * Reports whether fan-out has removed the copies that a member may no longer read after its read list changed (§8).
- * Once the group's marker records that list's `revision`, no batch authorised by an older list can be stored.
+ * `revision` is the new list's sequence in the ACL bucket. Once the `acl` field of the member group's marker reaches
+ * it, those copies are gone, and no batch of copies authorised by an older list can be stored.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";

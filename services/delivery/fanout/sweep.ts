@@ -26,7 +26,10 @@ export type CopySweepDeps = {
   readonly onSwept: (copies: number) => void;
 };
 
-/** Ends memberships at `position`, the sequence of the last post that has been copied, but never before their join. */
+/**
+ * Sweeps each lifecycle in `view.toSweep`. A membership that is no longer allowed ends at `position`, the sequence of
+ * the last post that has been copied, but never before its join.
+ */
 export async function sweep(deps: CopySweepDeps, position: number): Promise<void> {
   const { view, rows } = deps;
   for (const lifecycle of view.toSweep) {

@@ -36,10 +36,11 @@ export type View = {
   /** Whether the lifecycle has an inbox and one entry of its read list contains the pattern. */
   readonly mayJoin: (lifecycle: string, pattern: string) => boolean;
   readonly classOf: (channel: string) => DeliveryClass;
-  /** Lifecycles in any group with this lower-case name. */
+  /** Resolves a mention: the lifecycles, in any member group, whose name in lower case is `name`. */
   readonly named: (name: string) => ReadonlySet<string>;
   /** Lifecycles in this group that need a sweep. */
   readonly toSweep: ReadonlySet<string>;
+  /** Removes the lifecycle from `toSweep`. */
   readonly swept: (lifecycle: string) => void;
   /** Latest revision of any read list. */
   readonly aclSeq: () => number;
@@ -54,6 +55,7 @@ export type View = {
 export type ViewOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
+  /** The index of this writer's member group, out of `groups`. */
   readonly group: number;
   readonly groups: number;
   /** From the group's marker: earlier writers have swept for every read list change up to this revision. */
@@ -97,7 +99,7 @@ export function createView({ nc, space, group, groups, sweptAcl }: ViewOptions):
   const members = follow(nc, bucket.members, ({ key, seq, value }) => {
     const lifecycle = memberOf(key);
     if (lifecycle === undefined || groupOf(lifecycle.key, groups) !== group) return;
-    // A page that was in transit can be older than this process's own write.
+    // The writer adds its own writes to `memberships` directly, so a row fetched earlier can arrive out of date.
     if ((memberships.get(key)?.revision ?? 0) >= seq) return;
     version += 1;
     const row = withFastPath(MemberRow).safeParse(value).data;

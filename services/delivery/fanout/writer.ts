@@ -44,7 +44,10 @@ export function writeGroup(options: GroupWriterOptions, stopping: AbortSignal): 
   return write(options, { state: "open", upTo: Infinity }, stopping);
 }
 
-/** Advances a sealed group to exactly `upTo`, and finishes partial posts, sweeps and joins. Idempotent. */
+/**
+ * Advances a sealed group to exactly the CHAT sequence `upTo`, and finishes partial posts, sweeps and joins.
+ * Idempotent.
+ */
 export function alignGroup(options: GroupWriterOptions, upTo: number, stopping: AbortSignal): Promise<void> {
   return write(options, { state: "sealed", upTo }, stopping);
 }
@@ -92,6 +95,7 @@ async function claimAndWrite(
     ...markerIdentity(options, mode),
     ...progress,
   });
+  /** Sends the current batch with a new marker, and waits until it is stored. */
   const commit = async (progress?: Pick<MarkerRow, "part" | "joins">): Promise<void> => {
     await batching.send(markerRow(progress));
     await batching.stored();
@@ -127,12 +131,13 @@ async function claimAndWrite(
     // Run one round of joins and leaves. If it made progress and some remain, start the next without waiting.
     if (hasChanges(membershipDeps) && (await changeMemberships(membershipDeps)) && hasChanges(membershipDeps))
       wakeSignal.wake();
-    // If a read list in this group changed, write the marker: its `acl` revision tells `isSwept` that the sweep is
-    // done. This write drops the marker's backfill progress, so it must come after the joins above have finished.
+    // If a read list in this group changed, write the marker: its `acl` revision tells `sweep-status.ts` that the
+    // sweep is done. This write drops the marker's backfill progress, so it must come after the joins above finish.
     if (view.latestAclSeq() > batching.row().acl) await commit();
   };
   const presence = createPresenceCache(nc, space);
   const targets = cachedTargets(options, view, presence);
+  /** Like `commit`, but does not wait for the batch to be stored. It also refreshes `view` and applies changes. */
   const flush = async (progress?: Pick<MarkerRow, "part">): Promise<void> => {
     part = progress?.part;
     await Promise.all([batching.send(markerRow(progress)), requests.admitAfter(view.refresh)]);
@@ -141,6 +146,7 @@ async function claimAndWrite(
 
   const deliverPost = async (post: Post): Promise<void> => {
     const { seq } = post.entry;
+    // Handled reports name a post by this key. They are consulted only in a busy space (invariant 5).
     const key = reports?.isBusy() === true ? post.key : undefined;
     for (;;) {
       const after = part?.sequence === seq ? part.after : undefined;

@@ -32,7 +32,7 @@ export type FeedBucket = {
   readonly put: (entries: ReadonlyMap<string, FeedEntry>, view: FeedView) => Promise<FeedWriteCounts>;
 };
 
-/** `entry` is `undefined` if the stored value is not a valid entry and must be overwritten. */
+/** A cached row. `entry` is its JSON from `entryOf`, or `undefined` if it is invalid and must be overwritten. */
 type Stored = { readonly seq: number; readonly entry: string | undefined };
 
 const WRITE_CONCURRENCY = 64;

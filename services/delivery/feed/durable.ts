@@ -13,7 +13,7 @@ import { follow } from "../fanout/follow.ts";
 
 export type DurableView = {
   readonly refresh: () => Promise<void>;
-  /** Every active membership and its principal. */
+  /** Every active membership: `id` is the member's `owner.actor`, and `pattern` the channel or wildcard it joined. */
   readonly all: () => Iterable<{ readonly id: string; readonly pattern: string }>;
 };
 

@@ -48,6 +48,7 @@ function memberOf(
   return member.live.length + member.durable.length + omitted === 0 ? undefined : member;
 }
 
+/** Reads the `FeedView` row, which every scan rewrites. Its `gap` is the reason if that scan was incomplete. */
 async function ageOf(nc: NatsConnection, bucket: string): Promise<FeedAge> {
   const stream = bucketStream(bucket);
   const [entry, { atMs }] = await Promise.all([

@@ -2,7 +2,7 @@
  * For the `members` command: lists the actors that a mention in a channel would reach (§4).
  *
  * These are all actors with an inbox and permission to read the channel, online or not. The result comes from the
- * current read lists, not from the feed.
+ * current read lists, not from the membership feed.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
@@ -29,6 +29,7 @@ export async function readMentionRecipients(
     const row = AclRow.safeParse(parseJson(data)).data;
     if (row === undefined || lifecycle === undefined) return "unreadable";
     const by = row.allowSubscribe.filter((entry) => overlap(entry, channel)).slice(0, MAX_SHOWN_PATTERNS);
+    // `durables` is true if the actor has an inbox.
     return row.durables && by.length > 0 ? { id: dotForm(lifecycle.principal), name: row.name, by } : undefined;
   });
   return { reached: shown, ...rest };

@@ -19,6 +19,7 @@ export type OpenFeedOptions = {
   readonly space: string;
   /** Public key of the front account. */
   readonly front: string;
+  /** Identifies this process when it competes for the lease to write the feed. */
   readonly who: LeaseHolder;
   readonly instanceId: string;
   readonly everyMs: number;

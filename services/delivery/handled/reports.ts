@@ -13,6 +13,7 @@ import { parseHandledReport } from "../../../shared/protocol/chat/handled.ts";
 
 export type HandledReports = {
   readonly add: (lifecycle: string, payload: Uint8Array) => void;
+  /** Whether the member has reported the post with this `messageKey`. */
   readonly has: (lifecycle: string, key: string) => boolean;
   /** Whether enough is being reported that fan-out should wait for reports. */
   readonly isBusy: () => boolean;
@@ -74,8 +75,8 @@ export function subscribeToReports(front: NatsConnection, space: string, reports
   const prefix = handledAll.slice(0, -1);
   return front.subscribe(handledAll, {
     callback: (error, message) => {
-      // Ignore a message that a client pulled and directed to this subscription. It keeps its stored subject, and has a
-      // reply subject.
+      // A client can name this subject as the reply subject of a JetStream pull, so that a stored message arrives here.
+      // Ignore such a message: it keeps its stored subject, and has a reply subject.
       if (error !== null || message.reply || !message.subject.startsWith(prefix)) return;
       reports.add(message.subject.slice(prefix.length), message.data);
     },

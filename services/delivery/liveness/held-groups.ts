@@ -1,5 +1,5 @@
 /**
- * Tracks which member groups this process holds, and answers liveness probes while it holds any.
+ * Tracks the member groups whose leases this process holds, and answers liveness probes while it holds any.
  *
  * Invariants
  * 1. Only a process that holds a group subscribes to probes. If none does, the broker reports no responders.
@@ -14,7 +14,7 @@ import { livenessStateFromLeases } from "./verdict.ts";
 
 /**
  * One process of the service, not a workflow run. A newer process has a higher epoch (§13.1) and may take an older
- * one's live leases.
+ * one's leases before they expire.
  */
 export type Run = {
   readonly uid: string;
@@ -36,6 +36,7 @@ export function holderOf({ uid, epoch, instanceId, principal }: Run): LeaseHolde
 
 export type PlaneOptions = {
   readonly space: string;
+  /** Reads the number of member groups. */
   readonly groups: () => Promise<number>;
   readonly front: NatsConnection;
   readonly store: NatsConnection;
@@ -53,6 +54,7 @@ export type LivenessTracker = {
   readonly stop: () => void;
 };
 
+/** How long the process stays subscribed to probes after it loses its last group (invariant 2). */
 const UNBIND_DELAY_MS = 1000;
 
 export function createLivenessTracker(options: PlaneOptions): LivenessTracker {

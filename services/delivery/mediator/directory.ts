@@ -24,7 +24,7 @@ export type Directory = {
   readonly members: (channel: string) => Promise<readonly string[]>;
   /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
   readonly busyChannels: LRUCache<string, true>;
-  /** Records a lookup by this lifecycle. Returns whether many different lifecycles have made lookups recently. */
+  /** Records this lifecycle's lookup. Returns true if many made one recently, so senders should cache answers. */
   readonly countSender: (uid: string) => boolean;
 };
 
@@ -38,7 +38,8 @@ const BUSY_CHANNELS = { max: 1024, ttl: 2000 } as const;
 const MANY_SENDERS = { max: 100, ttl: 30_000 } as const;
 
 export function createDirectory({ store, space, names }: Mediator): Directory {
-  // The ACL bucket keeps a delete marker for every retired actor, so it is followed instead of scanned each time.
+  // The ACL bucket keeps a delete marker for every retired actor, so only its changes are read, not all of its rows.
+  // `owners` holds the lifecycles that own an inbox.
   const owners = new Map<string, ActorInbox>();
   const onRow = ({ key, value }: FollowedRow): void => {
     const [owner] = parseActorInbox(key, value);

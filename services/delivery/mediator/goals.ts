@@ -1,6 +1,6 @@
 /**
  * The `goal` and `goals` reads: a caller's own decisions and results, from the stream of facts (`epf`), and progress,
- * from the stream of events (`epe`). The caller's identity is part of every subject read.
+ * from the stream of events (`epe`). Except for quarantine facts, every subject read names the caller.
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import {
@@ -40,6 +40,7 @@ const MAX_LISTED_MESSAGE_LENGTH = 256;
 export async function goal(mediator: Mediator, caller: Caller, args: GoalArgs): Promise<GoalAnswer> {
   const { endpoint, id, sourceSeq, eventsAfter } = args;
   const ref = { ...submitterOf(caller), endpoint, id };
+  // A quarantined submission is looked up by its stream sequence, so the caller is checked in the fact instead.
   if (sourceSeq !== undefined) {
     const subject = factSubject(mediator.space, endpoint, { family: "quar", sourceSeq });
     const fact = await readFact(mediator, subject, QuarantineFact);
@@ -47,6 +48,7 @@ export async function goal(mediator: Mediator, caller: Caller, args: GoalArgs): 
       return { quarantined: { code: fact.error.code, message: fact.error.detail ?? fact.error.code } };
     }
   }
+  // `id` is a request id, or else a goal id.
   const decision = (await readDecision(mediator, ref)) ?? (await readGoalDecision(mediator, { ...ref, goalId: id }));
   if (decision === undefined) return {};
   const status = await readGoalStatus(mediator, ref, decision);

@@ -136,6 +136,7 @@ export async function ownDms(mediator: Mediator, caller: Caller, args: z.infer<t
     return entry === undefined || entry.seq > lastSeq ? [] : [{ filter, entry }];
   };
   const start = Math.max(1, inbox?.startSeq ?? 1, args.fromSeq ?? 1);
+  // Merge two sequences by stream order: messages to the caller (`instTo`) and from it (`instGrant`).
   const heads = [
     ...(await next(subjects.instTo(principal), start)),
     ...(await next(subjects.instGrant(principal), start)),
@@ -192,6 +193,7 @@ function sizeOf(stored: ReplyMessage): number {
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
+/** Returns `undefined` if the body is not valid UTF-8. Of the headers, only the names are returned. */
 function storedMessage(entry: StoredEntry): ReplyMessage | undefined {
   try {
     const headers = [...(entry.headers?.keys() ?? [])];

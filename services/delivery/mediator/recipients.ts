@@ -35,7 +35,10 @@ type Deps = Mediator & { readonly directory: Directory };
 
 /** Enough to show that a name is ambiguous. */
 const MAX_NAME_MATCHES = 16;
-/** A larger space has more channels and costlier scans, so each channel is checked less often. */
+/**
+ * How long a channel with several online members is reported as `online` without another check. A larger space has more
+ * channels and costlier scans, so each channel is checked less often.
+ */
 const busyChannelMs = (peers: number): number => Math.min(20_000, Math.max(2000, 4 * peers));
 /** How long `online` may be cached in a space with many senders. It varies, so that they do not all ask at once. */
 const busyCacheMs = (): number => randomInt(15_000, 30_000);
@@ -84,6 +87,7 @@ async function channelAudience(deps: Deps, sender: string, channel: string): Pro
   const isReader = (inbox: ActorInbox): boolean => idOf(inbox) !== sender && covers(inbox.row.allowSubscribe, channel);
   const isMember = (inbox: ActorInbox): boolean => memberKeys.has(inbox.lifecycle.key) && isReader(inbox);
   const onlineMembers = new Set(inboxes.filter((inbox) => isMember(inbox) && isOnline(inbox)).map(idOf));
+  // With two online members, the answer is `online` for any sender, so it can be cached. Small spaces skip the cache.
   if (onlineMembers.size > 1 && peers.length >= MIN_CACHED_ROWS) {
     directory.busyChannels.set(channel, true, { ttl: busyChannelMs(peers.length) });
   }

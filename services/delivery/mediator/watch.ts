@@ -88,6 +88,7 @@ function sourceOf({ space, names }: Mediator, args: WatchArgs): Omit<StreamPosit
 }
 
 async function assertMayWatch(mediator: Mediator, { principal, uid }: Caller, args: WatchArgs): Promise<void> {
+  // An open space has no grants, and anyone may watch an endpoint's instance registrations.
   if (mediator.isOpen || (args.of === "records" && args.kind === INSTANCE_KIND)) return;
   const { endpoint } = args;
   const name = args.of === "records" ? args.kind : args.event;
@@ -141,6 +142,7 @@ function eventReader({ store, names }: Mediator): (entry: StoredEntry) => Promis
   const epochs = new Map<string, number>();
   return async ({ subject, data, headers, seq, timeMs }) => {
     const address = parsePlaneSubject(subject);
+    // Provenance headers mark a stored message that the broker was tricked into sending here, with a forged publisher.
     if (address?.plane !== "epe" || data.length > MAX_RECORD_BYTES || hasProvenance(headers?.keys() ?? []))
       return undefined;
     const topic = parseEventTopic(address.topic);

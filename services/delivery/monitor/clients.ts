@@ -1,8 +1,9 @@
 /**
  * Lists the front account's connections with their principals and message counts, and finds those over a limit.
  *
- * The broker reports a connection's name only along with its whole JWT, so each name is fetched once. A listing may
- * miss connections while others close, which only postpones detecting a client that is over a limit.
+ * A connection's principal is the name in its JWT. The broker reports it only along with the whole JWT (`auth`), so
+ * each name is fetched once. A listing may miss connections while others close, which only postpones detecting a client
+ * that is over a limit.
  */
 import { type ListedConnection, connzDetailRequest, nameOf } from "../../../shared/broker/cluster/connection-pages.ts";
 import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";

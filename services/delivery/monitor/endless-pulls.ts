@@ -23,6 +23,7 @@ import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
 import { MONITOR_QUEUE, roleOf, rolePullSubjects } from "../../../shared/protocol/chat/senders.ts";
 import type { ServerWatch } from "./types.ts";
 
+/** An acknowledgement with this prefix is also a pull. The rest of its body is the pull request. */
 const ACK_AND_NEXT = "+NXT";
 /** Lets a burst of pulls arrive, and limits how often a client can cause a clean-up. */
 const CLEAR_DELAY_MS = 500;

@@ -30,7 +30,10 @@ const SCAN_MS_PER_CLIENT = 5;
 const CONNECT_DELAY_MS = 1000;
 const KICK_CONCURRENCY = 32;
 
-/** Runs until the space stops. `system` may list and close connections. */
+/**
+ * Runs until the space stops. `system` is a connection that may list and close other connections. Returns a function
+ * that keeps a principal disconnected for a while.
+ */
 export function startMonitor(
   scope: SpaceScope,
   identity: Identity,
@@ -44,6 +47,7 @@ export function startMonitor(
   let listing: Promise<Client[]> | undefined;
   const list = async (): Promise<Client[]> => {
     const clients = await (listing ??= listAll().finally(() => (listing = undefined))).catch(onFailure);
+    // Leave out the daemons, which have the same owner as this service (invariant 1).
     return (clients ?? []).filter(({ principal }) => !principal.startsWith(`${identity.me.principal.owner}.`));
   };
   const close = async (clients: readonly Client[]): Promise<void> => {
@@ -84,7 +88,7 @@ export function startMonitor(
   return (who) => Promise.resolve(disconnect(dotForm(who)));
 }
 
-/** Each server has its own reply routes, so each is watched through its own connections. */
+/** Each server has its own reply routes (see `wildcard-replies.ts`), so each is watched through its own connections. */
 async function watchServer(
   { space, log }: SpaceScope,
   identity: Identity,
@@ -107,7 +111,7 @@ async function watchServer(
   };
   const watchUntilDisconnected = async (): Promise<void> => {
     const [front, store] = [await connect("front"), await connect("store")];
-    // An address with several servers behind it can take a few attempts.
+    // Both connections must reach the same server. If the address has several behind it, the loop below tries again.
     if (front.nc.info?.server_id !== store.nc.info?.server_id) return;
     const watch = { space, front, store, signal, log, onViolation };
     watchEndlessPulls(watch, identity.me.principal);

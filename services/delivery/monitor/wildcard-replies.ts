@@ -1,6 +1,6 @@
 /**
- * Finds clients that publish with a wildcard reply subject. When the broker answers one, it drops the route of every
- * matching reply that clients of that server are awaiting from the store account.
+ * Finds clients that publish with a wildcard reply subject. When the broker answers such a message, it stops routing
+ * every pending reply from the store account that matches the wildcard, so other clients of that server lose theirs.
  *
  * Inspecting every message would slow the space and hide "no responders" from senders. So a few probe requests are
  * kept pending instead, and messages are inspected only for a while after their replies were dropped.

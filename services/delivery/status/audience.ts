@@ -55,6 +55,7 @@ async function addMembers(
     for await (const { key, kind, data } of allRows(nc, members, { filter, limit: PAGE })) {
       rows += 1;
       if (rows > MAX_ROWS) return false;
+      // Here `marker` means a KV tombstone.
       const lifecycle = kind === "marker" ? undefined : memberOf(key);
       if (lifecycle === undefined || !coversPost(data, { channel, seq })) continue;
       found.set(lifecycle.key, { lifecycle, why: CopyKind.Durable });

@@ -18,6 +18,7 @@ import { readOwnMessage, sentSources, searchId } from "./search.ts";
 import { fanoutProgress } from "./tiers.ts";
 import { type TraceDeps, traceDequeuedRequests, traceAsk, traceChat, traceDm } from "./trace.ts";
 
+/** A request that gives the message's stream sequence. Its `after` is the cursor for paging a post's recipients. */
 type LocatedArgs = Extract<DeliveryStatusArgs, { readonly seq: number }>;
 
 export async function deliveryStatus(

@@ -4,7 +4,7 @@
  * Copies are in post order, except that a join's backfill is written after newer ones. So try a binary search first,
  * then scan forwards from the time of the post, since a copy cannot be older than its post.
  *
- * The result is `absent` only if every possible copy was checked.
+ * The result is `absent` only if every possible copy was checked, and `unknown` if the read budget ran out first.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/reads.ts";
@@ -59,6 +59,7 @@ export async function findCopy(
   return "absent";
 }
 
+/** The CHAT sequence of the post that a copy was made from. */
 const sourceOf = ({ headers }: StoredEntry): number => Number(headers?.get(Header.SourceSequence) ?? 0);
 
 /** Compares the payload too, because sequences are reused after a stream rollback. */

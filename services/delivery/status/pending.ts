@@ -39,6 +39,7 @@ const CONCURRENCY = 32;
 
 export type ActorInbox = { readonly lifecycle: Lifecycle; readonly row: AclRow };
 
+/** One page of all inboxes, or of those of the principal `of`. The first unfiltered page also lists role queues. */
 export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: PendingArgs): Promise<PendingAnswer> {
   const { store, space } = deps;
   const progress = await fanoutProgress(deps);
@@ -48,6 +49,7 @@ export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: Pend
     ...(cursor === undefined ? {} : { cursor }),
   });
   const inboxes = page.rows.flatMap(({ key, kind, data }) =>
+    // Here, a `marker` is the tombstone of a deleted row.
     kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
   );
   const members = await pendingOf(deps, inboxes);
@@ -93,6 +95,7 @@ export function parseActorInbox(key: string, value: unknown): ActorInbox[] {
   return row?.durables === true ? [{ lifecycle, row }] : [];
 }
 
+/** Counts each inbox's pending messages by "tier": direct messages, copies of posts (`durable`) and role requests. */
 async function pendingOf(
   { store, space }: DeliveryStatusDeps,
   inboxes: readonly ActorInbox[],

@@ -4,7 +4,7 @@
  * Invariants
  * 1. The caller reads fan-out's progress; we then read the consumer, and the message last. The ack floor advances when
  *    a message is acknowledged or removed by a stream limit. Finding the message still stored rules out removal.
- * 2. If the counts are ambiguous, the state says so.
+ * 2. If the consumer's counters are ambiguous, the state is `unsettled` or `unknown`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type DurableState, durableState } from "../../../shared/broker/consumers/durable-state.ts";
@@ -25,7 +25,8 @@ import { isLater } from "../../../shared/broker/storage/rollback.ts";
 
 /**
  * `ended` means that the inbox is gone. Without a copy, a post is `copying` until fan-out passes it, then `gone`.
- * `skipped` has the UIDs of the members that handled the post before it was copied.
+ * `skipped` has the UIDs of the members that handled the post before it was copied. `why` says whether the recipient
+ * gets the post as a member or through a mention.
  */
 export async function postRecipientStatus(
   deps: DeliveryStatusDeps,

@@ -27,7 +27,10 @@ export type SentSource = {
 
 type Window = { readonly start: number; readonly end: number };
 
-/** Direct messages and role requests have no direct gets and cost one request each, so their limit is lower. */
+/**
+ * Posts are read in pages, with JetStream direct gets. Direct messages and role requests cannot be, and cost one
+ * request each (`single`), so their limit is lower.
+ */
 const MAX_MESSAGES = { paged: 4000, single: 1000 } as const;
 const MAX_BYTES = 32 * 1024 * 1024;
 /** Sequences in the first window, few enough to fit the limits. Windows grow while few messages are the caller's. */

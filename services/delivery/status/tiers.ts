@@ -20,6 +20,7 @@ import { chatPositions } from "../../../shared/broker/storage/rollback.ts";
 export type DeliveryStatusDeps = {
   readonly store: NatsConnection;
   readonly space: string;
+  /** Reads the configured number of member groups. */
   readonly setting: GroupCountSetting;
 };
 

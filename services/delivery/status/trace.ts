@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. Recipients are listed only if the caller may currently read the channel. Permission to post is not enough.
- * 2. Recipients and reads per reply are limited. `after` is the cursor for the next page.
+ * 2. Recipients and reads per reply are limited. `after` is the cursor for the next page, and `whole` is false if a
+ *    row limit cut the search short.
  */
 import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
@@ -49,7 +50,7 @@ export type TraceDeps = DeliveryStatusDeps & {
 /** Recipients per reply. */
 const PAGE = 64;
 const CONCURRENCY = 16;
-/** Stream reads per reply to find recipients' copies. Large messages count as several, so about 64 MiB at most. */
+/** Stream reads per reply to find recipients' copies. A large message counts as several: about 64 MiB in all. */
 const READ_BUDGET = 16_384;
 /** Maximum lifecycles checked per principal. Normally there is one, or two while it is being replaced. */
 const MAX_LIFECYCLES = 16;
@@ -117,6 +118,7 @@ export async function traceDm(deps: TraceDeps, entry: StoredEntry): Promise<Trac
   return { kind: "dm", seq: entry.seq, stream: spaceNames(space).dm, storedAt: entry.timeMs, to, recipients };
 }
 
+/** Traces a role request. `from` is its sender, and `id` its message id. */
 export async function traceAsk(deps: TraceDeps, from: string, id: string, entry: StoredEntry) {
   const { store, space } = deps;
   const { seq, timeMs: storedAt } = entry;

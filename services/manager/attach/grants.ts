@@ -27,7 +27,10 @@ import { WINDOW_FRAMES } from "./relay.ts";
 export type SessionGrants = {
   /** `executor` is the manager that will serve the session, by default this one. */
   readonly sign: (holder: HandleHolder, executor?: Executor) => Promise<SessionGrant>;
-  /** `servingUid` is the lifecycle under which the serving key was recorded. */
+  /**
+   * Opens the session, and returns a sentinel for each side: the viewer (`holder`) and the manager (`serving`).
+   * `servingUid` is this manager's lifecycle UID, with which the serving side logs in.
+   */
   readonly redeem: (args: SessionOpenArgs) => Promise<SessionOpenAnswer & { readonly servingUid: string }>;
   /** Never rejects. If it fails, the auth service closes the session when it expires or this manager stops. */
   readonly close: (grant: SessionGrant) => Promise<void>;

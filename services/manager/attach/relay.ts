@@ -1,5 +1,5 @@
 /**
- * Relays between one viewer's session and an agent's runner.
+ * Forwards frames between an attach session and an agent's runner. The viewer is the client that attached.
  *
  * Invariant: a slow viewer never slows the agent. Terminal output that does not fit the window is counted and dropped,
  * and the viewer gets a new copy of the screen once it has caught up.
@@ -10,6 +10,7 @@ import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { type AgentFrame, type ViewerFrame, dataFrames } from "../../../shared/protocol/signed/sessions.ts";
 import type { Runner } from "../runner/control/handle.ts";
 
+/** The flow-control window of an attach session. */
 export const WINDOW_FRAMES = 256;
 
 export type Relay = {
@@ -50,6 +51,8 @@ async function relayOutput(relay: Relay): Promise<void> {
 async function relayOneScreen({ stream, runner }: Relay): Promise<number> {
   const stop = new AbortController();
   stream.signal.addEventListener("abort", () => stop.abort(), { signal: stop.signal });
+  // Set from the first output that does not fit. Once half of the window is free, this function returns, and the
+  // caller attaches again to get the current screen.
   let dropped: number | undefined;
   for await (const frame of runner.attach(stop.signal)) {
     if (frame.kind === "entry") await stream.sendWhenPossible({ k: "entry", entry: frame.entry });

@@ -1,4 +1,8 @@
-/** Serves the sessions of viewers who attach to this manager's agents. Each session has its own connection. */
+/**
+ * Serves the sessions of viewers who attach to this manager's agents. The manager signs a single-use session grant
+ * (`grants.ts`) and redeems it at the auth service for two sentinels. With these, the viewer and the manager each open
+ * a connection for that session alone.
+ */
 import type { ConnectOptions, Connection } from "../../../shared/broker/connection/connect.ts";
 import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
 import { FrameStream } from "../../../shared/client/streams/frame-stream.ts";

@@ -50,6 +50,7 @@ function adjust(agent: Agent, all: readonly PoolInfo[], activity: WeakMap<Agent,
   const [last, now] = [activity.get(agent), performance.now()];
   const isIdle = !isNeeded && agent.readyRunner !== undefined && last?.deliveries === deliveries;
   if (!isIdle) activity.set(agent, { deliveries, at: now });
+  // `standby` is `on` while the agent is stopped, and `ending` while it starts again. `supervisor.ts` acts on it.
   const shouldChange = standby === "on" ? isNeeded : isIdle && now - last.at >= (persona.stopWhenIdle ?? Infinity);
   if (!shouldChange) return false;
   agent.context.log.info(isNeeded ? "Starting a worker on demand" : "Stopping an idle worker", { agent: name });

@@ -42,6 +42,7 @@ const AgentRecord = z.object({
   personaVersion: z.string(),
   cwd: z.string(),
   worktree: Worktree.optional(),
+  /** The agent secret, with which the agent signs in. */
   secret: z.string(),
   secretDigest: z.string(),
   /** Lifecycle UIDs, the current one last. Each restore of a backup adds one. */
@@ -50,14 +51,15 @@ const AgentRecord = z.object({
   launches: z.number(),
   hasBeenReady: z.boolean(),
   restarts: z.number(),
+  /** `launch` is the value of `launches` at the time of the crash. */
   crashes: z.array(z.object({ launch: z.number(), at: z.number() })),
-  /** The turns that count against `permits.turns`. */
+  /** The turns that count against the persona's limit, `permits.turns`. */
   turnIds: z.array(z.string()),
   /** Checkpoint tokens of permission requests that may still be open. */
   approvals: z.array(z.string()),
-  /** A requested restart that has not happened yet. */
+  /** A requested restart that has not happened yet. A `fresh` one starts a new conversation. */
   restart: z.object({ fresh: z.boolean() }).optional(),
-  /** `on` while a pool worker is stopped for lack of work, and `ending` until it has been started again. */
+  /** `on` while a pool worker is stopped for lack of work. `ending` from when work arrives until it runs again. */
   standby: z.enum(["on", "ending"]).optional(),
   /** Once set, the agent is only ever cleaned up. */
   end: End.optional(),

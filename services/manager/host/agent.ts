@@ -9,7 +9,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 
-/** A runner, and what has been observed of it. */
+/** A runner, and what has been observed of it. `exit` is its last status, set once it has exited. */
 export type AgentProcess = { readonly runner: Runner; isReady: boolean; exit?: RunnerStatus };
 
 export class Agent {
@@ -32,6 +32,7 @@ export class Agent {
   /** The runner, if the agent can take commands now. */
   get readyRunner(): Runner | undefined {
     const { process, record } = this;
+    // `standby` is `on` while a pool worker is stopped for lack of work.
     const isStopping = record.end !== undefined || record.restart !== undefined || record.standby === "on";
     return process?.isReady === true && process.exit === undefined && !isStopping ? process.runner : undefined;
   }
@@ -86,6 +87,7 @@ export class Agent {
         this.problem ??
         (this.record.standby === "on" ? "stopped until its pools have work" : undefined) ??
         (end === undefined ? (status.reason ?? status.warning ?? status.failure?.message) : undefined),
+      // `goal` is the spawn action that created the agent.
       persona: goal.args.persona,
       personaVersion,
       agent: persona.agent ?? "default",

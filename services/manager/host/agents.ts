@@ -22,9 +22,9 @@ export type HostedAgents = {
   readonly add: (record: AgentRecord) => void;
   /** Runs `task` while no agent is being admitted. */
   readonly exclusively: <T>(task: () => Promise<T>) => Promise<T>;
-  /** Marks launches as settled once their goals have a result. */
+  /** Moves each spawn goal's launch row (`claims.ts`) to its final phase, `settled`, once the goal has a result. */
   readonly settleLaunches: () => Promise<void>;
-  /** Call after `closing` has aborted. Even stopped agents keep their identities, for the manager's next start. */
+  /** Call after `context.closing` aborts. Even stopped agents keep their identities, for the manager's next start. */
   readonly close: (processes: "stop" | "keep") => Promise<void>;
 };
 
@@ -51,6 +51,7 @@ export function hostAgents(context: HostContext): HostedAgents {
     const phase = await claimLaunch(context, goal);
     if (phase === undefined) return false;
     unsettled.set(agentId, goal);
+    // A later phase means that this manager has already handled the goal, and its agent is no longer here.
     if (phase !== "claimed") throw agentDownError(record.name, "it was removed before the spawn finished");
     hosted.add({ ...record, name: await allocateName(context, record) });
     return true;
@@ -62,6 +63,7 @@ export function hostAgents(context: HostContext): HostedAgents {
     admit: (goal) => hosted.exclusively(() => admit(goal)),
     add: (record) => {
       const agent = new Agent(context, record);
+      // Writes the record to disk unchanged.
       agent.save({});
       start(agent);
     },
@@ -82,11 +84,12 @@ export function hostAgents(context: HostContext): HostedAgents {
 async function closeAgent(agent: Agent, processes: "stop" | "keep"): Promise<void> {
   agent.notify();
   if (processes === "keep") return agent.process?.runner.release();
+  // `preserved` tells other managers that this agent's manager has shut down. The agent keeps its name.
   const preserved = advanceName(agent.context, agent.record, { state: "preserved" }).catch(() => undefined);
   await Promise.all([stopProcess(agent, false), waitAtMost(preserved, SHUTDOWN_WRITE_MS)]);
 }
 
-/** Claims the requested name, or without one the first free name of `worker`, `worker_2` and so on. */
+/** Claims the requested name. If the goal requests none, claims the first free one of `NAME`, `NAME_2` and so on. */
 async function allocateName(context: HostContext, record: AgentRecord): Promise<string> {
   for (let number = 1; ; number += 1) {
     const suffix = number === 1 ? "" : `_${number}`;

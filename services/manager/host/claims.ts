@@ -59,7 +59,10 @@ export async function claimName(context: Context, claim: Claim): Promise<boolean
   return row?.agentId === claim.agentId;
 }
 
-/** Corrects a row that a restore has outdated. Call it only after the auth service has accepted the agent's secret. */
+/**
+ * Claims the name again for an agent that has the new lifecycle `uid` after a restore from backup, replacing any
+ * outdated row. Call it only after the auth service has accepted the agent's secret.
+ */
 export async function reclaimName(context: Context, claim: Claim, uid: string): Promise<void> {
   const isCurrent = (row?: NameRow): boolean =>
     row !== undefined &&

@@ -16,17 +16,22 @@ import { type Staging, openStaging } from "../transfers/staging.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
+  /** The token exchange's URL, or the file in which the auth service records it. */
   readonly exchange: string;
   readonly workspace: string;
+  /** The most agents that this manager runs in the space. */
   readonly capacity: number;
+  /** This manager's instance id and epoch. */
   readonly executor: Executor;
   readonly files: AgentFiles;
+  /** The transcripts that were transferred to this manager. */
   readonly transcripts: Staging;
   /** The id of the environment that this manager runs in, if any. */
   readonly environment?: string | undefined;
-  /** Undefined if agents run as the manager's user. */
+  /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
   readonly state: HostState;
+  /** Finds personas. */
   readonly catalog: Catalog;
   readonly identities: AgentIdentities;
   readonly checkpoints: Pick<Checkpoints, "get" | "wait" | "cancel"> & {

@@ -24,8 +24,10 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
   ];
   return {
     offer: async (goal) => {
+      // Called only because it throws if this manager cannot run the persona.
       await planSpawn(context, goal);
       const { run } = goal.args;
+      // Whether this manager already has an agent of the same workflow run.
       const hasRun = run !== undefined && agents.all().some(({ record }) => record.goal.args.run === run);
       return { freeSlots: context.capacity - agents.all().length, hasRun };
     },

@@ -30,7 +30,10 @@ export async function startProcess(agent: Agent): Promise<void> {
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });
 }
 
-/** Resolves once the runner and the agent's process group are gone. */
+/**
+ * Resolves once the runner and the agent's process group are gone. With `retire`, the senders of unread requests are
+ * told that no answer will come.
+ */
 export async function stopProcess(agent: Agent, retire: boolean): Promise<void> {
   await agent.process?.runner.stop({ retire });
   agent.process = undefined;
@@ -43,7 +46,10 @@ function accessOf({ context: { servers, tls, space, exchange }, record }: Agent)
   return { servers, space, name, credentials, ...(tls && { tls }), ...(role === undefined ? {} : { role }) };
 }
 
-/** An SDK program connects by itself, so only its presence shows that it is ready. */
+/**
+ * Makes `runner` the agent's process, and tracks its readiness and exit. With `awaitPresence`, the agent must also be
+ * online to be ready: an SDK program (the preset `program`) connects by itself, so only its presence shows that.
+ */
 function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
   const { context, record } = agent;
   const process: AgentProcess = { runner, isReady: false };

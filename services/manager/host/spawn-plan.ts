@@ -19,6 +19,7 @@ export async function planSpawn(
 ): Promise<AgentRecord> {
   const { args } = goal;
   const { owner } = goal.caller.principal;
+  // Read only to fail early if the transcript is missing or invalid.
   if (args.resume !== undefined) transcripts.read(owner, args.resume);
   const loaded = await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);

@@ -79,7 +79,8 @@ async function run(agent: Agent): Promise<void> {
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
   await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
-  // At most one change applies: `launching` on the first start, or `relaunching` after the manager was shut down.
+  // At most one of these changes applies to the name's row:
+  // `launching` on the first start, or `relaunching` after the manager was shut down.
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
     phase: "launching",
@@ -93,6 +94,7 @@ async function run(agent: Agent): Promise<void> {
   await monitor(agent);
 }
 
+/** Keeps an idle pool worker stopped. When work arrives, `standby` is `ending` until the worker runs again. */
 async function standBy(agent: Agent): Promise<void> {
   await stopProcess(agent, false);
   agent.problem = undefined;
@@ -106,7 +108,7 @@ async function confirmIdentity(agent: Agent): Promise<string | undefined> {
   const uid = await (previous === undefined ? enrol(agent) : resume(agent));
   if (uid === undefined) return undefined;
   if (uid !== previous) {
-    // After a restore, a surviving process still has a session of the old lifecycle.
+    // Restoring a backup gives the agent a new lifecycle, but a surviving process still has a session of the old one.
     await stopProcess(agent, false);
     if (previous !== undefined) await reclaimName(context, record, uid);
     agent.save({ uids: [...record.uids, uid] });

@@ -1,6 +1,6 @@
 /**
- * Passes `turn` and `ask` to an agent's runner, which stores the result under the turn's id. Also enforces the spawn's
- * `permits`, which limit the number of these turns and the time since the spawn.
+ * Passes the manager's `turn` and `ask` commands to an agent's runner, which stores the result under the turn's id.
+ * Also enforces the spawn's `permits`, which limit the number of these turns and the time since the spawn.
  */
 import { isCode } from "../../../shared/broker/errors.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
@@ -13,6 +13,7 @@ import type { Agent } from "./agent.ts";
 /** Even after a deadline, a runner gets this long to return a result that it already has. */
 const MIN_WAIT_MS = 250;
 
+/** Returns `null` if the turn has not ended after `args.waitMs`. Call again with the same `turnId` to keep waiting. */
 export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<HostResult<"turn">> {
   const { name, owner, persona, spawnedAt, goal } = agent.record;
   // The runner checks this too, but a refused turn must not use a permit.

@@ -1,8 +1,11 @@
 /**
  * Gives each agent its own Linux user id and home directory. The manager must run as root.
  *
+ * `HOMES` is the setting `COTAL_MANAGER_HOMES`, and `UID` is a Linux user id, not a lifecycle UID.
+ *
  * - `HOMES/UID`: the home directory
- * - `HOMES/UID.agent`: a link to the agent's directory. Creating it reserves the id, for all spaces of the manager.
+ * - `HOMES/UID.agent`: a link to the agent's directory (`agents/ID` in the manager's data directory). Creating it
+ *   reserves the id, for all spaces of the manager.
  *
  * Invariant: an id is reused only after all its processes have been killed and its home directory has been removed.
  */

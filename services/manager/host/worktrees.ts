@@ -19,7 +19,10 @@ const NOBODY = { uid: 65_534, gid: 65_534 };
 /** `git worktree` commands run one at a time, because concurrent ones can read each other's incomplete files. */
 const serially = pLimit(1);
 
-/** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */
+/**
+ * Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. `run`
+ * is the ID of the workflow run that spawns the agent, if any.
+ */
 export async function planWorktree(
   git: Git,
   directory: string,
@@ -56,7 +59,7 @@ export function removeWorktreeIfClean(git: Git, { path, repository }: Worktree):
   });
 }
 
-/** A repository's filters can run any command. So if agents have their own users, Git must not run as the manager. */
+/** A repository's filters can run any command. So if agents have their own OS users, Git runs as `nobody`. */
 export function gitFor({ users }: { readonly users: AgentUsers | undefined }): Git {
   return (cwd, ...args) => runGit(cwd, args, users === undefined ? undefined : NOBODY);
 }

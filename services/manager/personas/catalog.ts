@@ -1,4 +1,7 @@
-/** Finds personas: first in the manager's files, then among the owner's definitions. Files are read at each use. */
+/**
+ * Finds personas: first in the manager's files, then among those that the owner has defined with `persona-set`. Files
+ * are read at each use.
+ */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/persona-file.ts";

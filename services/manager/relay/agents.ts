@@ -21,7 +21,7 @@ import type { RoutingContext } from "../routing/access.ts";
 import { despawnChildren } from "../routing/commands.ts";
 import type { RelayApi, RelayArgs } from "./api.ts";
 
-/** `remote` and `epoch` identify the caller. */
+/** The caller is a remote manager: `remote` is its instance authority, and `epoch` is its epoch. */
 export type RelayContext = RoutingContext & { readonly remote: AuthorityRow; readonly epoch: number };
 type HeldName = Exclude<NameRow, { state: "released" }>;
 type Agent = RelayArgs<"resume">;
@@ -74,6 +74,7 @@ function nameRow({ state, remote }: RelayContext, name: string) {
   return state.name(remote.owner, name);
 }
 
+/** Returns the row that assigns this spawn to the caller, or `null` if it is not assigned to it. */
 async function assignedLaunch({ state, remote }: RelayContext, goal: SpawnGoal): Promise<LaunchRow | null> {
   const row = goal.caller.principal.owner === remote.owner ? await state.launch(goal).read() : undefined;
   return row?.executor.instanceId === remote.instanceId ? row : null;

@@ -1,6 +1,6 @@
 /**
  * What a remote manager may ask the space's managers to do for it, with the `relay` command. No operation takes an
- * owner: that comes from the caller's authority.
+ * owner: that comes from the caller's instance authority.
  */
 import { z } from "zod";
 import { ApprovalRequest, Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
@@ -17,7 +17,10 @@ const name = AgentRef.shape.actor;
 const Agent = z.object(AgentRef.omit({ owner: true }).shape);
 const { token, deadline } = Checkpoint.shape;
 
-/** The argument and result schemas of each operation. */
+/**
+ * Each operation's `[argument schema, result schema]`. A `NameRow` reserves a name for one agent, and a `LaunchRow`
+ * assigns a spawn goal to one manager.
+ */
 export const RELAY_OPERATIONS = {
   readName: [name, NameRow.nullable()],
   /** Returns false if the row is no longer `expected`. */
@@ -26,6 +29,7 @@ export const RELAY_OPERATIONS = {
   /** Returns `null` unless the goal is assigned to the caller. */
   readLaunch: [SpawnGoal, LaunchRow.nullable()],
   advanceLaunch: [z.object({ goal: SpawnGoal, next: LaunchRow }), LaunchRow.nullable()],
+  /** Whether the goal has finished. Also true if it is not assigned to the caller. */
   hasResult: [SpawnGoal, z.boolean()],
   personas: [nothing, PersonasRow.nullable()],
   /** The pools that the caller's agents may work on. */
@@ -42,6 +46,7 @@ export const RELAY_OPERATIONS = {
   /** With `wait`, returns when the approval is settled, or after a few seconds. */
   readApproval: [z.object({ token, wait: z.boolean() }), Checkpoint.nullable()],
   cancelApproval: [token, Checkpoint],
+  /** This and the next two operations are for attach sessions. */
   signSession: [HandleHolder, SessionGrant],
   openSession: [SessionOpenArgs, SessionOpenAnswer.extend({ servingUid: z.string() })],
   closeSession: [SessionGrant, nothing],

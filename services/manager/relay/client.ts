@@ -1,4 +1,7 @@
-/** Implements, with `relay` requests, what a manager in the deployment gets from the store and other daemons. */
+/**
+ * A remote manager's access to shared state, identities, approvals and attach sessions. The space's own manager gets
+ * these from the store and other daemons; a remote manager asks that manager for them with `relay` requests.
+ */
 import { retryTransient } from "../../../shared/client/rpc/transient.ts";
 import { Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
@@ -16,7 +19,7 @@ export function relayedServices(relay: Relay, closing: AbortSignal): HostService
       takeOver: (agent) => relay("takeOver", agent),
       retire: (agent) => relay("retire", agent),
     },
-    // An outage must not deny an agent's request, so these are retried for as long as it lasts.
+    // An outage must not deny an agent's request for approval, so these calls are retried until the outage ends.
     checkpoints: relayedApprovals((operation, args) => retryTransient(() => relay(operation, args), closing)),
     despawnChildren: async ({ name, secretDigest }) =>
       void (await relay("despawnChildren", { actor: name, secretDigest })),

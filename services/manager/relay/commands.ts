@@ -25,7 +25,7 @@ export type RelayServices = {
   readonly pools: () => Promise<PoolInfo[]>;
 };
 
-/** These can create permanent rows, so each manager may use them only at this rate. */
+/** These can create permanent rows, so each remote manager may use them only at `RATE`. */
 const LIMITED: readonly RelayOperation[] = ["writeName", "requestApproval"];
 const RATE = { burst: 1000, perMinute: 300 };
 const MAX_RATE_KEYS = 10_000;
@@ -41,6 +41,7 @@ export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions,
           throw notExecuted(ErrorCode.ResourceExhausted, "this manager sends too many requests", "try again shortly");
         buckets.take(caller.uid);
       }
+      // The caller is a remote manager, whose lifecycle UID is its instance id.
       const context = { ...routing, epoch, remote: await routing.authorities.check({ instanceId: caller.uid, epoch }) };
       const api = {
         ...agentRelay(context),

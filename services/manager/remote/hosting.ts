@@ -35,7 +35,7 @@ export type HostingOptions = Pick<LinkOptions, "broker"> & {
   readonly space: string;
   readonly settings: HostSettings;
   readonly log: Log;
-  /** Why the manager is degraded. */
+  /** Why the manager is degraded, or `undefined` if it is not. */
   readonly problem: () => CotalError | undefined;
 };
 
@@ -49,6 +49,7 @@ export type Hosting = {
 /** These operations precede the start of an agent's process, so a degraded manager refuses them. */
 const START_OPERATIONS: readonly RelayOperation[] = ["enrol", "takeOver"];
 
+/** Returns a function that asks the space's own manager to perform an operation for this remote manager. */
 export function relayOn(
   { nc, inboxPrefix }: Connection,
   space: string,
@@ -130,7 +131,10 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
   };
 }
 
-/** Settles launches, and releases names that were claimed just before a crash and so have no record. */
+/**
+ * Marks launches as settled once their spawn goals have a result, and releases agent names that were claimed just
+ * before a crash and so have no agent record on this machine.
+ */
 async function tidyUp(context: HostContext, agents: HostedAgents, relay: Relay): Promise<void> {
   await agents.settleLaunches();
   const hosted = new Set(agents.all().map(({ record }) => record.name));

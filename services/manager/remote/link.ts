@@ -59,6 +59,7 @@ export class Link {
       this.#login = { key, registration: await register({ kind: "prepare", userKey: key.publicKey }) };
     }
     const login = this.#login;
+    // A registration has no sentinel until it is activated.
     const { sentinel, epoch } = login.registration;
     login.registration = await register({
       kind: sentinel === undefined ? "activate" : "renew",

@@ -1,6 +1,6 @@
 /**
- * The process that `cotal manager` starts. Its argument is its settings as JSON. The command registers on this
- * process's behalf, so this process never receives a sign-in token or the operator's credential.
+ * The child process that `cotal manager` starts. Its argument is its settings as JSON. It asks the parent CLI process,
+ * over IPC, to register it with the space, so it never receives a sign-in token or the operator's credential.
  */
 import { once } from "node:events";
 import { createLog } from "../../../shared/daemon/log.ts";
@@ -11,10 +11,10 @@ import { type ManagerMessage, type RegisterReply, toSentError } from "./messages
 
 const stopping = new AbortController();
 process.on("SIGTERM", () => stopping.abort());
-// The command was killed. Leave the agents running, for the next `cotal manager` to adopt.
+// The parent was killed. Leave the agents running, for the next `cotal manager` to adopt.
 process.on("disconnect", () => stopping.abort("keep"));
 
-/** A failure means that the command has exited, which `disconnect` reports. */
+/** A failure means that the parent has exited, which `disconnect` reports. */
 const send = (message: ManagerMessage): Promise<unknown> => new Promise((resolve) => process.send?.(message, resolve));
 
 const register: Register = async (step) => {

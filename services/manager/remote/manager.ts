@@ -68,6 +68,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
   }
 }
 
+/** Serves the `peer` command, by which the space's own managers run `operations` on this instance. */
 export async function servePeers(
   { nc }: Connection,
   space: string,

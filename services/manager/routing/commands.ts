@@ -99,7 +99,7 @@ async function despawn(context: RoutingContext, caller: Caller, args: shape.Desp
   }
 }
 
-/** If the agent's manager comes back, it finds the identity revoked and stops the process. */
+/** Retires an agent without its manager. A returning manager finds the identity revoked and stops the process. */
 async function forceDespawn(
   context: RoutingContext,
   caller: Caller,
@@ -108,6 +108,7 @@ async function forceDespawn(
 ): Promise<shape.AgentInfo> {
   const row = await readName(context, caller, ref);
   const uid = "lifecycleUid" in row ? row.lifecycleUid : undefined;
+  // `claimant` is the spawn goal that claimed the name. It is null once the name has been released.
   if (row.claimant === null || uid !== (ref.uid ?? uid)) throw noAgentError(row.name);
   const { name, owner, manager, claimant } = row;
   const { persona, run } = claimant.args;

@@ -22,7 +22,7 @@ export type Gathered<T> = {
 
 export const ALL_OWNERS = "*";
 
-/** `owner` selects whose remote managers are asked, and `only` a single manager. */
+/** Which managers to ask: the space's own and the remote ones of `owner` (or `ALL_OWNERS`), or else just `only`. */
 type Audience = { readonly owner: string; readonly only?: string | undefined };
 
 export type Fleet = {
@@ -36,6 +36,7 @@ export type Fleet = {
 };
 
 const REPLY_MS = 4000;
+/** Operations in which the other manager may wait for up to `WAIT_MS` before it replies. */
 const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membership", "despawn", "turn", "attach"];
 
 export function createFleet(
@@ -104,6 +105,7 @@ async function selectManagers(
     return isRelevant && [remote.owner, ALL_OWNERS].includes(owner) && isInForce(remote, Date.now());
   };
   const skipped = new Set(remotes.filter((remote) => !isAsked(remote)).map(({ instanceId }) => instanceId));
+  // `names` are the agent names in use, so these are this manager and every manager that has agents.
   const required = [self, ...names.map(({ manager }) => manager)];
   const all = new Set([...required, ...registered, ...remotes.map(({ instanceId }) => instanceId)]);
   return { managers: [...all].filter((manager) => !skipped.has(manager)), required };

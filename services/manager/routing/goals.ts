@@ -119,7 +119,7 @@ async function launchRemotely(
   const { instanceId, owner, agent } = remote;
   if (owner !== goal.caller.principal.owner) throw noManagerError(instanceId);
   if ((await claimLaunch({ state, executor: { instanceId, processEpoch: 0 } }, goal)) === undefined) return "declined";
-  // An environment runs one named agent, once.
+  // `agent` is set if the remote manager is an environment, which runs that one agent and never restarts it.
   const limits = agent && { name: goal.args.name ?? agent.actor, supervise: { maxRestarts: 0 } };
   return fleet.call(instanceId, "launch", { ...goal, args: { ...goal.args, ...limits } });
 }
@@ -133,9 +133,10 @@ async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by
   return true;
 }
 
-/** Prefers the most free capacity. A run's agents with worktrees stay together, so that they share a repository. */
+/** Prefers the most free capacity. A run's agents with Git worktrees stay on one manager, to share its repository. */
 async function chooseManager(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<string> {
   const { owner } = goal.caller.principal;
+  // `on` names the manager that the caller wants. Otherwise, all eligible managers report their free capacity.
   const only = goal.args.on && (await resolveManager(context, owner, goal.args.on));
   const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
@@ -143,6 +144,7 @@ async function chooseManager(context: RoutingContext, goal: SpawnGoal, acceptedA
     .filter(({ result }) => result.freeSlots > 0)
     .toSorted((a, b) => affinity(b.result) - affinity(a.result) || b.result.freeSlots - a.result.freeSlots);
   if (best !== undefined) return best.manager;
+  // Managers that are configured to run no agents (`execution: none`) do not count as failures.
   const errors = failures.map(({ error }) => error).filter((error) => !isNoExecution(error));
   if (answers.length === 0 && errors.length === 0) refuseExecution();
   // A manager that timed out may only be slow, so throw its transient error to make `poll` ask again.
@@ -197,7 +199,7 @@ export async function turn(
     await poll(() => find().then(send), Date.now() + CANCEL_MS, context.closing).catch(() => undefined);
   };
   const result = await action.waitFor(poll(attempt, deadline, signal)).catch(async (thrown: unknown) => {
-    // `unavailable` means that another manager continues the goal.
+    // An abort with `unavailable` means that another manager continues the goal, so the turn must keep running.
     if (signal.aborted && !isCode(signal.reason, ErrorCode.Unavailable)) await cancel();
     throw thrown;
   });

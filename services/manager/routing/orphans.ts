@@ -26,7 +26,10 @@ export function orphanRepair(
   const { files, executor, log } = context;
   const startedAt = performance.now();
 
-  /** An agent that has not ended, but whose lifecycle no longer has an ACL row, must come from a backup. */
+  /**
+   * An agent that has not ended, but whose lifecycle no longer has an ACL row, must come from a backup.
+   * `capabilitiesOf` returns `undefined` if that row is missing.
+   */
   const isRestored = async (row: RunningRow): Promise<boolean> =>
     agents.ended(row.agentId) === undefined &&
     (await state.capabilitiesOf({ principal: { owner: row.owner, actor: row.name }, uid: row.lifecycleUid })) ===
@@ -48,6 +51,7 @@ export function orphanRepair(
     if (performance.now() - startedAt < GRACE_MS || !isRunning(row) || !(await isRestored(row))) return;
     // An agent from a user's own machine is never moved to this one.
     if ((await state.remote(row.manager)) !== undefined) return;
+    // Start the agent here only if its own manager does not answer.
     const { answers } = await fleet.gather("status", null, { owner: row.owner, only: row.manager });
     if (answers.length === 0) await agents.exclusively(() => recreate(row));
   };

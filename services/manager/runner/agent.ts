@@ -78,7 +78,9 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   const stopReading = readInbox(
     session,
     async (item) => {
+      // A quick reply can arrive before the agent's question is recorded, so wait for questions that are being sent.
       if (context.sending.size > 0) await Promise.allSettled(context.sending);
+      // Return a role request (`ask`) to the broker if the agent has stopped fetching them.
       if (item.kind === "ask" && !scheduler.fetchesRole) item.nak(0);
       else admit(context, item);
     },
@@ -86,6 +88,7 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   );
   context.onStop(async (how) => {
     stopReading();
+    // A deliberate stop does not count as a failure of the current turn's inputs.
     if (how !== "failure") scheduler.turn?.excuse();
     store.save();
     void session.pauseRole();
@@ -95,7 +98,10 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   });
 }
 
-/** Every peer can read presence, so it has a condition's code but not the provider's message. */
+/**
+ * A condition says why the agent is waiting, such as `rate_limit`. Every peer can read presence, so it has the
+ * condition's code but not the model provider's error message.
+ */
 function publishPresence({ session, status, stopping }: TurnContext, scheduler: Scheduler): void {
   status.watch(({ state }) => {
     const code = state === "waiting" ? "approval" : scheduler.condition;

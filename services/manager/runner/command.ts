@@ -81,7 +81,10 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Also writes the files that the command refers to. */
+/**
+ * Builds the command, and writes the files that it refers to into the agent's directory `dir`. `launch.user` is set if
+ * the program runs as an operating system user other than the manager's.
+ */
 export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.ProcessEnv): AgentCommand {
   const { persona, access, user } = launch;
   const found = checkLaunch(persona, launch.cwd, managerEnv);

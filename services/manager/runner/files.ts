@@ -17,15 +17,20 @@ import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts"
 import type { OsUser, RunnerStatus } from "./control/protocol.ts";
 
 export const AgentFile = {
+  /** Identifies the runner's process, so that a restarted manager can find it. */
   Runner: "runner.json",
   Status: "runner-status.json",
   /** The runner's own standard error, which is empty unless it crashed. */
   Crash: "runner.log",
+  /** The details with which the agent connects to the space. */
   Access: "access.json",
+  /** The state that lets the agent continue its turns after a restart (`turns/store.ts`). */
   Turns: "turns.json",
+  /** Holds the results of workflow turns. */
   Results: "results",
   Transcript: "transcript.jsonl",
   OlderTranscript: "transcript.1.jsonl",
+  /** The end of a transferred transcript, which is shown to the agent with its first prompt. */
   History: "history.txt",
 } as const;
 
@@ -45,7 +50,7 @@ export function removeSockets(dir: string): void {
   if (lstatSync(path, { throwIfNoEntry: false })?.uid === process.getuid?.()) rmSync(path, { recursive: true });
 }
 
-/** An agent with its own user may enter the directories, but can open only the files that are given to it. */
+/** An agent with its own OS user may enter the directories, but can open only the files that are given to it. */
 export function prepareDirectories(dir: string, user: OsUser | undefined): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   // Not recursive, so that it fails if another user has taken the name in /tmp.
@@ -97,7 +102,10 @@ export function writeAccess(dir: string, access: AgentAccess, user?: OsUser): vo
   replaceFile(join(dir, AgentFile.Access), JSON.stringify(access), user);
 }
 
-/** Searches upwards, because the bundler may place this module at any depth below the root. */
+/**
+ * Returns a program's path in `build`, a directory of built programs, or by default in this installation. Searches
+ * upwards, because the bundler may place this module at any depth below the root.
+ */
 export function runnerProgram(name: "main" | "bridge/main" | "scripted/main", build?: string): string {
   if (build !== undefined) return join(build, `services/manager/runner/${name}.js`);
   const file = `services/manager/runner/${name}${extname(import.meta.filename)}`;

@@ -7,7 +7,7 @@ export type Environment = Readonly<Record<string, string>>;
 
 export type PresetContext = {
   readonly persona: Persona;
-  /** The persona's instructions, after ours. */
+  /** Cotal's own instructions for the agent, followed by the persona's. */
   readonly instructions: string;
   readonly env: Environment;
   /** Writes a file that the agent can read, and returns its path. */
@@ -15,6 +15,7 @@ export type PresetContext = {
 };
 
 export type Preset = {
+  /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
   readonly driver: "acp" | "terminal" | "program";
   /** The executable, unless the persona has a `command`. */
   readonly program?: string;
@@ -22,10 +23,14 @@ export type Preset = {
   readonly package?: string;
   /** The manager's environment variables that this agent needs. */
   readonly variables?: RegExp;
+  /** What to do if the agent is not signed in to its model provider. */
   readonly signIn?: string;
-  /** What to do if the agent does not connect to our tools. */
+  /** What to do if the agent does not connect to Cotal's MCP tools. */
   readonly toolsHint?: string;
-  /** What `configure` passes on. Otherwise the model is set through ACP, and instructions go in the first prompt. */
+  /**
+   * The persona settings that the program receives when it starts. If they are not listed, the model is set through
+   * ACP, and the instructions go in the first prompt.
+   */
   readonly passes?: readonly ("model" | "instructions")[];
   readonly configure?: (context: PresetContext) => { readonly args?: readonly string[]; readonly env?: Environment };
   /** Vendor-specific options for opening an ACP session. */
@@ -111,6 +116,7 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
     variables: /^(?:CODEX|OPENAI)_/,
     signIn: "run codex login",
   },
+  // The built-in agent that gives fixed replies and uses no model.
   scripted: { driver: "acp", passes: ["model", "instructions"] },
   acp: { driver: "acp" },
   terminal: {

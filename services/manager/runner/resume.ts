@@ -15,6 +15,7 @@ const INTRODUCTION =
 
 /** Call it before the agent's first runner starts. Safe to repeat. */
 export function installTranscript(dir: string, transcript: string): void {
+  // Stored as the rotated part of the new agent's own transcript, where `readTranscript` finds it.
   replaceFile(join(dir, AgentFile.OlderTranscript), transcript);
   let length = 0;
   const lines = readTranscript(dir, { limit: Infinity })

@@ -1,4 +1,4 @@
-/** The runner's current status, which it streams to the manager and saves for the time after its exit. */
+/** The runner's current status, which it streams to the manager and saves in a file that outlives the runner. */
 import { join } from "node:path";
 import type { RunnerStatus } from "./control/protocol.ts";
 import { AgentFile, readStatus, replaceFile } from "./files.ts";

@@ -18,7 +18,10 @@ export type Transcript = {
   readonly flush: () => void;
   /** Removes secrets and control characters from an agent's text, and limits its length. */
   readonly clean: (text: string, maxLength?: number) => string;
-  /** Replaces secrets within single words, so that text which only resembles a secret cannot hide a command. */
+  /**
+   * Redacts a tool call that is shown for approval. It works word by word, so that text which resembles a secret
+   * cannot hide the rest of a command from the approver.
+   */
   readonly redactWords: (text: string) => string;
   readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
 };

@@ -25,6 +25,7 @@ export type Bucket = {
   readonly removeIdleSince: (timeMs: number) => Promise<void>;
 };
 
+/** `effect` wraps each purge, so that tests can simulate a crash around it. */
 export function openBucket(
   nc: NatsConnection,
   space: string,

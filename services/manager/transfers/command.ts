@@ -63,6 +63,7 @@ export function transferHandlers(context: RoutingContext, access: BucketAccess, 
       return withBucket(access, instanceId, (bucket) =>
         receiveTranscript(bucket, digestHex, sendPiece).catch(async (thrown: unknown) => {
           if (apiNumber(thrown) !== ApiCode.StreamNotFound) throw thrown;
+          // This manager has no bucket yet, so ask the provisioner to create one.
           await call(EndpointName.Provisioner, TransferCommand.Bucket, { instanceId });
           return receiveTranscript(bucket, digestHex, sendPiece);
         }),

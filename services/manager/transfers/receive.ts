@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. This code keeps no state, so after a crash any manager can continue.
- * 2. An upload is removed only once it is staged or known to be damaged.
+ * 2. An upload is removed only once it is staged (stored on the receiving manager's disk) or known to be damaged.
  */
 import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -18,6 +18,7 @@ import type { Bucket } from "./bucket.ts";
 /** Sends `piece`, if given, to the receiving manager. Returns whether that manager has the whole transcript. */
 export type SendPiece = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
 
+/** `hex` is the transcript's SHA-256 digest. If the upload is unfinished, returns the position to continue from. */
 export async function receiveTranscript(bucket: Bucket, hex: string, sendPiece: SendPiece): Promise<ReceiveAnswer> {
   if (!(await sendPiece())) {
     const position = (await bucket.isCommitted(hex)) ? undefined : await bucket.position(hex);

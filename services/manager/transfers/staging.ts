@@ -1,5 +1,6 @@
 /**
  * The transcripts that this manager has received, as files named `OWNER-DIGEST`. Only that owner's spawns can use one.
+ * The digest, called `hex` here, is the transcript's SHA-256.
  *
  * Invariant: a file has that name only after its digest and format were verified.
  */
@@ -15,7 +16,7 @@ import { parseOwn } from "../runner/files.ts";
 export const TRANSFER_IDLE_MS = 600_000;
 
 export type Staging = {
-  /** Stores the piece, if there is one. Returns whether the transcript is complete. */
+  /** Stores `piece`, one chunk of an upload, if it is given. Returns whether the whole transcript is here. */
   readonly stage: (args: HostArgs<"stage">) => boolean;
   /** Throws `not-found` if the transcript is not here. */
   readonly read: (owner: string, hex: string) => string;

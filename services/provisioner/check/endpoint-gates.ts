@@ -2,7 +2,8 @@
  * Reports endpoint instances whose registration or revocation appears stuck (§13.1). Either operation freezes the
  * instance's gate, which blocks new credentials, and an interruption leaves it frozen. This check never reopens a gate.
  *
- * A takeover waits for the old process's credential to expire, so its gate may stay frozen `lifeSeconds` longer.
+ * A takeover waits for the old process's credential to expire, so its gate may stay frozen for longer by
+ * `lifeSeconds`, the lifetime of that credential.
  */
 import type { HeldEndpointGate } from "../../../shared/ledger/serving/frozen-gates.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
@@ -14,6 +15,7 @@ const CHECK = "endpoint gate";
 /** A registration normally takes seconds. */
 const FROZEN_MS = 60_000;
 
+/** `ledger.held` lists a page of the frozen gates. */
 type GateCheckDeps = { readonly ledger: Pick<Serving["ledger"], "held">; readonly lifeSeconds: number };
 
 /** `brokerNow` is in epoch milliseconds. An open space has no endpoint gates. */

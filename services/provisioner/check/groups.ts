@@ -12,6 +12,7 @@ const RETRY_MS = 400;
 const ATTEMPTS = 5;
 
 export async function groups(context: SpaceContext, brokerNow: () => Promise<number>): Promise<Finding[]> {
+  // An open space stores no copies for offline members, so it has no writers.
   if (context.settings.auth === "open") return [];
   const { groups: wanted } = await readCurrentSettings(context);
   let unserved = Array.from({ length: wanted }, (_, n) => n);

@@ -1,4 +1,7 @@
-/** Checks every lifecycle with a read list for missing, misconfigured or stuck durables and a frozen gate. */
+/**
+ * Checks each lifecycle that has a read list. Reports durable consumers that are missing, misconfigured or stuck, and
+ * gates that are missing or stay frozen.
+ */
 import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
 import { type Drift, consumerDrift } from "../../../shared/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/broker/consumers/lifecycle-durables.ts";
@@ -16,6 +19,7 @@ const GATE_CONCURRENCY = 64;
 /** A gate frozen for this long is reported. The operations that freeze one normally take seconds. */
 const FROZEN_MS = 60_000;
 
+/** A lifecycle to check, and the durable consumers that it should have. It need not be a member of any channel. */
 type Member = { readonly who: string; readonly uid: string; readonly durables: readonly ConsumerSpec[] };
 
 /** `brokerNow` is in epoch milliseconds. Gates are checked only in static spaces, whose ledger this service writes. */
@@ -45,6 +49,7 @@ function memberOf({ space }: SpaceContext, key: string, data: Uint8Array): Membe
   const row = AclRow.safeParse(parseJson(data));
   if (who === undefined || !row.success) return [];
   const { durables, role } = row.data;
+  // `durables` says whether the lifecycle has an inbox. The start sequence 1 is a placeholder and is not compared.
   const specs = durables
     ? [
         dmConsumer(space, who, uid, 1),

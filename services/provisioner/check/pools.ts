@@ -9,7 +9,7 @@ import { poolOfDurable } from "../../../shared/protocol/pool/subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import { differs, error, warning } from "./finding.ts";
 
-/** The `epw` stream holds the pools' items, and `epf` their results. */
+/** The `epw` stream holds the pools' items, and `epf` their results. Findings are listed under the check `goals`. */
 export async function pools({ store, names, space }: SpaceContext): Promise<Finding[]> {
   const findings: Finding[] = [];
   let hasPools = false;

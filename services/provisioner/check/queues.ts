@@ -6,7 +6,7 @@ import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts
 import type { SpaceContext } from "../context.ts";
 import { warning } from "./finding.ts";
 
-/** Allows time for a holder to start. */
+/** Nothing is reported until the oldest request of any role is this old, which allows time for a holder to start. */
 const MAX_WAIT_MS = 10 * 60_000;
 
 export async function queues({ store, names }: SpaceContext, brokerNow: number): Promise<Finding[]> {

@@ -42,6 +42,7 @@ async function recentConsumerRewind({ store, space }: SpaceStore, brokerNow: num
   ];
 }
 
+/** Reports consumers that have not been repaired: their position is among the messages that the stream lost. */
 async function consumersAhead(context: SpaceStore, stream: string): Promise<Finding[]> {
   return (await staleConsumers(context, stream)).map(({ name, delivered }) =>
     error(

@@ -1,5 +1,6 @@
 /**
- * Repairs timers. A status and its schedule are separate writes, and a broker crash or a restore can lose a schedule.
+ * Repairs timers. A checkpoint's status and its schedule (the broker message that fires at its deadline) are separate
+ * writes, and a broker crash or a restore can lose a schedule.
  *
  * Each pass schedules the waiting checkpoints that it has not seen before and expires those whose timer is overdue.
  */

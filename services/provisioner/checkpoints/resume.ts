@@ -77,6 +77,7 @@ export async function resumeCheckpoint(
   return settled;
 }
 
+/** Whether `by` is the checkpoint's holder: the actor whose answer it is waiting for. */
 export function isHolder(
   { settings }: ResumeContext,
   { spec: { holder } }: StoredCheckpoint,

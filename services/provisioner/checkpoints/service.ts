@@ -37,6 +37,7 @@ export function startStateWriter(
     const handle = (message: PulledMessage): Promise<HandlerVerdict> => verdictOf(run(message), hooks);
     scope.onStop(drain({ nc: store, spec, handle, onFault: hooks.onFault }).stop);
   };
+  // One consumer has the requests to schedule a checkpoint's timer, and the other has the timers that have fired.
   const { requests, fires } = timerConsumers(space.space);
   consume(fires, (message) => handleFire(context, message));
   consume(requests, async (message) => {
@@ -55,7 +56,7 @@ export function startStateWriter(
   return { ...handlers, ...serviceHandlers(space, context) };
 }
 
-/** `later` has the message redelivered. A timer that fired early by our clock is retried in this way. */
+/** Returns `later`, which causes a redelivery, after an error or if the timer fired early by this process's clock. */
 async function verdictOf(handling: Promise<TimerResult>, hooks: TimerHooks): Promise<HandlerVerdict> {
   try {
     const result = await handling;

@@ -93,7 +93,7 @@ export async function loadCheckpoint(context: CheckpointStore, ref: CheckpointRe
   return stored;
 }
 
-/** Returns the existing checkpoint if the token was already used with the same terms. */
+/** Returns the existing checkpoint if its token (its ID) was already used with the same schema, holder and approval. */
 export async function createCheckpoint(context: CheckpointStore, wanted: CheckpointSpec): Promise<StoredCheckpoint> {
   const created = await writeRow(context, recordKey("cp", wanted, "spec"), wanted);
   const { value: spec, revision: observedSpecRevision } =

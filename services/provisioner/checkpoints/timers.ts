@@ -20,14 +20,17 @@ import { parsePlaneSubject } from "../../../shared/protocol/endpoint/planes.ts";
 import { TimerMessage, timerSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle, unlessConflict } from "./store.ts";
 
-/** `early` means that the broker's clock is ahead of ours. `overdue` is an expiry by the reconciler. */
+/**
+ * `stale`: the checkpoint is missing, settled or at another generation. `early`: the schedule fired before the deadline
+ * because the broker's clock is ahead of ours. `overdue`: the reconciler expired the checkpoint.
+ */
 export type TimerResult = "armed" | "fired" | "stale" | "rejected" | "early" | "overdue";
 
 /** How long a fired message is kept. After a longer outage, the reconciler expires the checkpoint. */
 const FIRE_TTL = "1h";
 const SCHEDULING_HEADER = /^nats-(?:schedule|ttl$|rollup$)/i;
 
-/** Does nothing if the checkpoint is settled or its current generation is already scheduled. */
+/** Schedules the deadline, unless the checkpoint is settled or its current generation is already scheduled. */
 export async function arm(context: CheckpointStore, stored: StoredCheckpoint): Promise<void> {
   const { store, writer, names, space } = context;
   const { spec, status } = stored;

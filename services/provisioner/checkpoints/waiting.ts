@@ -16,9 +16,9 @@ export type WaitingEntry = CheckpointRef & {
   readonly deadline: number;
   /** The revision of the status. */
   readonly revision: number;
-  /** Set once the reconciler has verified the schedule. */
+  /** Set once the reconciler has made sure that the deadline's timer is scheduled. */
   armed?: true;
-  /** Cached from the spec. `null` if the checkpoint is not an approval. */
+  /** Cached from the checkpoint's `spec` record. `null` if the checkpoint is not an approval. */
   approvers?: Approvers | null;
 };
 

@@ -27,6 +27,7 @@ export async function deprovision(
   const target = resolvePrincipal(keys.ownerSecret, args);
   if (isDaemon(keys.ownerSecret, context.space, target)) throw cannotRetireDaemon(target);
   const { uid, opId, users } = await beginRetirement(ledger, target, `retire-${generateNonce(context.random)}`);
+  // `users` are the NATS user keys to revoke. Add those of the endpoint instances that this lifecycle hosts.
   const hosted = (await hostedLogins(ledger, uid, context.now())).map(({ userKey }) => userKey);
   return { principal: dotForm(target), uid, opId, users: [...users, ...hosted] };
 }

@@ -29,7 +29,7 @@ export async function limitsShow({ store, names }: SpaceContext) {
   return { chat, dm, delivery };
 }
 
-/** Omitted limits are unchanged. Lowering a limit deletes the excess messages immediately. */
+/** `args.store` selects the stream. Omitted limits are unchanged. Lowering one deletes the excess messages at once. */
 export async function limitsSet(context: SpaceContext, args: LimitsChange) {
   const stream = streamOf(context.names)[args.store];
   const { after } = await resolveChange(context, stream, args);
@@ -47,6 +47,7 @@ export async function limitsPreview(context: SpaceContext, args: LimitsChange): 
   const filter = { chat: spaceSubjects.chatAll, dm: spaceSubjects.instAll, delivery: spaceSubjects.dlvAll }[args.store];
   // `whole` is false if the scan reached its limit. `most` lists the subjects that would lose the most messages.
   const { subjects, whole } = await previewLimits(store, stream, after, { filter });
+  // The filter ends in `>`. Subjects are reported without the prefix before it, which they all share.
   const prefixLength = filter.length - 1;
   return {
     store: args.store,

@@ -61,6 +61,7 @@ const READS: Readonly<Record<Exclude<Profile, "agent">, readonly string[] | unde
   probe: undefined,
 };
 
+/** `managerInstance` is this provisioner's instance ID. The head stores it as the daemon that activated the actor. */
 export async function mint(
   context: SpaceContext,
   managerInstance: string,

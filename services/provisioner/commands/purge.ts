@@ -2,7 +2,7 @@
  * Deletes the chat history of one channel or the whole space.
  *
  * Copies already made for members (§8) remain, as may messages posted during the purge. Each purge uses its own
- * short-lived credential, so no long-lived connection can purge.
+ * short-lived credential, so no long-lived connection can purge. An open space has no credentials, and so no `purger`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";

@@ -74,6 +74,7 @@ async function put<T>(
 ): Promise<TypedRow<T>> {
   const { records } = names.bucket;
   const key = endpointRecordKey(ref, half);
+  // A deleted key still has a delete marker, so creating it again is a compare-and-set on the marker's revision.
   const marker = revision === undefined ? await readJson(store, records, key) : undefined;
   const expected = marker?.deleted === true ? marker.revision : revision;
   const write = [bucketStream(records), kvKey(records, key), encodeJson(value)] as const;

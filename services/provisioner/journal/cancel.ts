@@ -25,6 +25,7 @@ import { Pool } from "../pools/pool.ts";
 
 export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMode): Promise<GoalStatus> {
   const fact = await readGoalDecision(journal, ref);
+  // Without an accepted goal, the id may name a pool item. `cancelItem` throws if it does not.
   if (fact?.decision !== "accepted") return cancelItem(journal, ref);
   const goal = { ...ref, id: fact.id, fact };
   const status = await retryOnConflict(MAX_STATUS_ATTEMPTS, async () => {
@@ -39,6 +40,7 @@ export async function cancelGoal(journal: Journal, ref: GoalRef, mode: CancelMod
     const cancel = before.row.attempt === 0 || before.row.cancel === "terminate" ? "terminate" : mode;
     return writeStatusRow(journal, goal, before, { state: "cancelling", cancel });
   });
+  // Defined only if the goal must end now, as with `terminate`. Otherwise it stays `cancelling` for its executor.
   const outcome = await forcedOutcome(journal, goal, status.row);
   const result = outcome && (await finishGoal(journal, goal, status, outcome));
   void signalExecutor(journal, goal, status.row);

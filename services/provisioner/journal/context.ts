@@ -28,6 +28,7 @@ import { hasRedeemedHandle } from "../../../shared/ledger/handles/access.ts";
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
   readonly self: Incarnation;
+  /** True in an open space, which has no authentication. */
   readonly isOpen: boolean;
   readonly hooks: JournalHooks;
   readonly resumeCheckpoint: (
@@ -100,6 +101,7 @@ export async function isRetiredSender({ isOpen, readRecord }: Journal, ref: Subm
   return (await readRecord(recordKey("frontier", ref))) !== undefined;
 }
 
+/** Caches an acceptance for `findAcceptance`, with its request reduced to the fields that identify it. */
 export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fact: AcceptanceFact): void {
   const { v, id, op, goalId, from } = fact.request;
   const { endpoint, command } = op;
@@ -110,6 +112,7 @@ export function rememberAcceptance({ accepted }: Journal, ref: SubmissionRef, fa
   });
 }
 
+/** Returns the acceptance only if it is for the submission stored at stream sequence `ref.sourceSeq`. */
 export async function findAcceptance(journal: Journal, ref: SubmissionRef & Work): Promise<AcceptanceFact | undefined> {
   const fact = journal.accepted.get(`${ref.endpoint} ${workKey(ref)}`) ?? (await readDecision(journal, ref));
   return fact?.decision === "accepted" && fact.sourceSeq === ref.sourceSeq ? fact : undefined;

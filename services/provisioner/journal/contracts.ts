@@ -61,6 +61,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
   const readRegistrations = async (endpoint: string): Promise<Known> => {
     let cursor = known.get(endpoint)?.cursor ?? 1;
     const clusters = new Map(known.get(endpoint)?.clusters);
+    // Matches the registration of each of the endpoint's instances. Here `svc` is a record kind, not a role request.
     const filter = `svc.${endpointToken(endpoint)}.*.spec`;
     for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: 100, via: "leader" })) {
       cursor = row.seq + 1;

@@ -36,7 +36,10 @@ import type { PoolSettings } from "../../../shared/protocol/contract/documents.t
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
-/** Up to this size, the stored size is not measured: even five times as much fits any supported `max_payload`. */
+/**
+ * For a submission up to this size, the resulting fact or pool item is not measured: even five times as much fits any
+ * supported `max_payload`.
+ */
 const SMALL_SUBMISSION_BYTES = 32 * 1024;
 
 /** Returns the stored fact. Only then may the submission be acknowledged. */
@@ -59,6 +62,7 @@ async function record(
 ): Promise<DecisionFact> {
   const { ref } = checked;
   const proposed = verdict instanceof CotalError ? rejectionFact(ref, checked, verdict, Date.now()) : verdict;
+  // Returns the earlier decision if there is one, so `decision === proposed` means that this call stored it.
   const decision = await createFact(journal, decisionSubject(journal.space, ref), DecisionFact, proposed);
   if (decision.decision === "accepted") {
     const pool = poolOfRoute(decision.route);
@@ -120,6 +124,7 @@ async function admitToPool(
   return notExecuted(ErrorCode.ResourceExhausted, `the pool ${pool} is full: its capacity is ${capacity}`);
 }
 
+/** Returns the capability as a grant names it. Only a built-in (core) endpoint's command can require none. */
 function requiredCapability({ ref: { endpoint }, command: { capability } }: Valid): string | undefined {
   if (isCoreEndpoint(endpoint)) return capability;
   return capability === undefined ? endpoint : `${endpoint}:${capability}`;

@@ -57,6 +57,7 @@ const done = ({ error }: Pick<ResultFact, "error">): Instruction => ({ next: "do
 export async function handleWork(journal: Journal, executor: Executor, request: WorkRequest): Promise<Instruction> {
   const ref = { ...request.work, endpoint: executor.endpoint };
   const fact = await findAcceptance(journal, ref);
+  // Nothing to run: the submission was not accepted, or was not routed to the endpoint's instances.
   if (fact?.route !== EFFECTS_ROUTE) return done({});
   const { goalId } = fact.request;
   if (goalId === undefined) {
@@ -154,6 +155,7 @@ async function handleEffect(journal: Journal, work: Accepted, request: WorkReque
   }
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);
   if (stored === undefined && forced === undefined) return { next: "run" };
+  // Do not run it: either its outcome is already stored, or it must end now and is recorded as cancelled.
   const target = work.fact.target?.lifecycleUid ?? "";
   const cancelled = { opId: managedRetirementOpId(target), target };
   await finishEffect(journal, work, stored ?? { outcome: "cancelled", cancelled, error: forced?.error });

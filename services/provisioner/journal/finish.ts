@@ -89,10 +89,11 @@ async function publishReceipt({ space, names, writer }: Journal, work: Accepted,
   });
 }
 
+/** Time left for the action to signal success, or `undefined` if it has no such deadline. */
 export const readinessLeftMs = ({ ts, readinessDeadlineMs }: AcceptanceFact): number | undefined =>
   readinessDeadlineMs === undefined ? undefined : Math.max(0, ts + readinessDeadlineMs - Date.now());
 
-/** Returns the outcome of work that must end now, whatever its handler is doing. */
+/** Returns the outcome of work that must end now, whatever its handler is doing, or `undefined` if it may continue. */
 export async function forcedOutcome(
   journal: Journal,
   work: Accepted,

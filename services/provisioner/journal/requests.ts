@@ -1,4 +1,7 @@
-/** Receives the requests of executors, and the reserved commands of callers and pool workers. */
+/**
+ * Receives the requests of executors, and the reserved commands, which the provisioner answers for every endpoint:
+ * `cancel` and `resume` from callers, and `lease` and `commit` from pool workers.
+ */
 import type { Msg } from "@nats-io/transport-node";
 import type { z } from "zod";
 import { headersOf } from "../../../shared/broker/headers.ts";
@@ -99,6 +102,7 @@ export function serveRequests(journal: Journal, deps: RequestDeps): () => Promis
       queue: JOURNAL_QUEUE,
       callback: (error, message) => {
         if (error !== null || message.data.length > MAX_REQUEST_BYTES) return;
+        // Provenance headers mark a stored message that the broker was tricked into sending here, with a forged sender.
         const headers = headersOf(message);
         if (headers === "unreadable" || hasProvenance(headers?.keys() ?? [])) return;
         const work = answer(message)

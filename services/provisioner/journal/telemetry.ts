@@ -7,6 +7,7 @@ import type { TerminalState } from "../../../shared/protocol/journal/goal.ts";
 import { type PoolHooks, poolTelemetry } from "../pools/telemetry.ts";
 
 export type JournalHooks = PoolHooks & {
+  /** A submission whose id was already decided is a `duplicate` if its fingerprint matches, otherwise a `conflict`. */
   readonly onDecision: (result: "accepted" | "rejected" | "duplicate" | "conflict") => void;
   readonly onQuarantine: (endpoint: string, fact: QuarantineFact) => void;
   readonly onFinished: (state: TerminalState) => void;

@@ -56,7 +56,7 @@ const addresses = new LRUCache<string, { readonly address: PlaneAddress | undefi
   memoMethod: (subject) => ({ address: parsePlaneSubject(subject) }),
 });
 
-/** Never throws. */
+/** Never throws. `commands` can hold several registered versions of a command, latest first. */
 export function validate(submission: Submission, commands: readonly RegisteredCommand[]): Valid | Invalid | Malformed {
   const { address } = addresses.memo(submission.subject);
   if (address?.plane !== "epj") return { kind: "malformed", error: badRequest("the subject is malformed") };
@@ -107,6 +107,7 @@ function parseEnvelope(body: Record<string, unknown>): EndpointRequest {
 function checkRequest(address: Address, request: EndpointRequest, versions: readonly RegisteredCommand[]) {
   checkOp(address, request);
   const { op } = request;
+  // If no version has the request's digests, use the latest, so that the checks below report the mismatch.
   const version =
     versions.find(
       ({ document }) => document.inputDigest === op.inputDigest && document.outputDigest === op.outputDigest,

@@ -1,5 +1,6 @@
 /**
  * Keeps a pool within its capacity while submissions are decided concurrently, by any number of provisioners.
+ * A "key" identifies a submission and the pool item that it becomes (`itemKey`).
  *
  * Invariants
  * 1. A submission is accepted only after its key was added to the pool's reservations row, by compare-and-set.
@@ -41,6 +42,7 @@ export class Admission {
   /** Keys to remove from the row with the next write. */
   readonly #completed = new Set<string>();
   readonly #undecidedSince = new Map<string, number>();
+  /** Whether the last batch found all free slots reserved. The next one then looks for reservations to drop. */
   #wasBlocked = false;
 
   constructor(pool: Pool) {
@@ -91,6 +93,7 @@ export class Admission {
     }
   }
 
+  /** Returns the row's keys that still need a reservation, leaving out those known to be queued, rejected or lost. */
   async #stillOpen(stored: readonly string[]): Promise<Set<string>> {
     const open = (): string[] => stored.filter((key) => !this.#completed.has(key));
     if (this.#wasBlocked || stored.length > MAX_RESERVATIONS) {

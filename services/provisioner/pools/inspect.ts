@@ -74,5 +74,6 @@ async function describeItem(pool: Pool, { subject, timeMs }: StoredEntry): Promi
   const ref = submissionOfItem(pool.ref.endpoint, key);
   const { worker, fencingToken = 0, leaseDeadline = 0 } = (await pool.readLease(key))?.row ?? {};
   const lease = worker && Date.now() < leaseDeadline ? { worker: worker.id, deadline: leaseDeadline } : undefined;
+  // The fencing token rises by one with each lease, so it also counts the attempts.
   return { id: ref.id, from: dotForm(ref), acceptedAt: timeMs, attempts: fencingToken, lease };
 }

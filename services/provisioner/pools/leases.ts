@@ -1,5 +1,5 @@
 /**
- * Grants, renews and commits leases (§13.5).
+ * Grants and renews leases on pool items, and commits their results (§13.5).
  *
  * Invariants
  * 1. The lease row decides who holds an item. A redelivery only makes the provisioner look at the row again.
@@ -47,13 +47,17 @@ export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease 
     const traceparent = request.correlation?.traceparent;
     return { item: key, sourceSeq, fencingToken, leaseDeadline, args: request.args, traceparent };
   };
+  // Without `before` the lease row is created, which fails if the item already has one.
   const first = await tryLease();
   if (first !== undefined) return first;
   const expired = await findExpiredLease(call, key, ackSubject);
   return expired && tryLease(expired);
 }
 
-/** Returns the item's last lease if another may follow it. Otherwise it disposes of the delivery. */
+/**
+ * Returns the item's last lease if another may follow it. Otherwise it acknowledges an item that has ended, delays one
+ * that is still leased, or fails one that has no attempts left.
+ */
 async function findExpiredLease(
   { pool, settings }: WorkerCall,
   key: string,

@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. An item's first result wins.
- * 2. An item's lease row exists before its result, so creating the row proves that the item has not finished.
+ * 2. An item's lease row is written before its result. So if creating the row succeeds, the item has not finished.
  * 3. An item leaves the queue only after its result is stored. A message that was never accepted is not an item.
  */
 import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
@@ -96,7 +96,8 @@ export class Pool {
   }
 
   /**
-   * Reads a corrupt item from its acceptance instead. If there is none, removes the message and returns `undefined`.
+   * Parses a queued item. A corrupt one is rebuilt from the fact that accepted its submission. If there is no such
+   * fact, removes the message and returns `undefined`.
    */
   async readItem({ subject, data }: Pick<StoredEntry, "subject" | "data">): Promise<PoolItem | undefined> {
     const item = PoolItem.safeParse(parseJson(data)).data;
@@ -144,6 +145,7 @@ export class Pool {
 
   /** Ends an item without a worker's result, whether or not it is leased. Returns the result that was stored first. */
   async withdraw(key: string, origin: ItemOrigin, outcome: GoalOutcome): Promise<WorkFact> {
+    // An item that was never leased needs a lease row before its result (invariant 2), so write one without a worker.
     const unleased = LeaseRow.parse({ ...origin, fencingToken: 0, leaseDeadline: 0 });
     const last = (await this.writeLease(key, unleased)) ? undefined : await this.readLease(key);
     const result = await this.settle(key, { ...unleased, fencingToken: last?.row.fencingToken ?? 0 }, outcome);

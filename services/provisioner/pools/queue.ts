@@ -54,8 +54,9 @@ export function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs 
 
 /**
  * Returns the function that acknowledges a delivery. When a pull starts at the stream's first message, the broker scans
- * all subjects that match the consumer, and each item has its own. A pool with a large backlog therefore holds back its
- * latest acknowledgement briefly, so that an earlier message is still there for the next pull.
+ * all subjects that match the consumer, which is slow because each item has its own subject. An acknowledgement
+ * removes its message from the stream. A pool with a large backlog therefore delays its latest one briefly, so that the
+ * next pull starts after the stream's first message.
  */
 export function createAcknowledger(nc: NatsConnection): (ackSubject: string) => void {
   const held = new Map<string, { readonly ackSubject: string; readonly timer: NodeJS.Timeout }>();

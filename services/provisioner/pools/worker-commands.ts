@@ -14,6 +14,7 @@ import { pullItems, readDepth, createAcknowledger } from "./queue.ts";
 
 /** Replies kept so that a retry with the same `key` gets the same leases. Each can hold up to 256 KiB. */
 const MAX_REMEMBERED_ANSWERS = 64;
+/** Granted leases are cached, which saves a read when their results are committed. */
 const MAX_REMEMBERED_LEASES = 2048;
 
 export function workerCommands(journal: Journal): (subject: EndpointRequestSubject, args: unknown) => Promise<unknown> {
@@ -41,6 +42,7 @@ export function workerCommands(journal: Journal): (subject: EndpointRequestSubje
   };
 }
 
+/** `lease` either renews a worker's leases or takes new items. */
 const leaseSchema = (input: unknown) => (isObject(input) && "renew" in input ? RenewArgs : TakeArgs);
 
 async function authorizeWorker(

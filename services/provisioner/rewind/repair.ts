@@ -52,6 +52,7 @@ export async function repairConsumers(deps: RepairDeps, validAtMs: number): Prom
       }));
     }
     for await (const row of allRows(store, bucket, { filter: `${PENDING}.*`, limit: 100, via: "leader" })) {
+      // A KV delete marker, left by a rewind that has been applied.
       if (row.kind === "marker") continue;
       if (!(await lease.hold.renew())) return false;
       const rewind = Rewind.parse(parseJson(row.data));

@@ -22,11 +22,14 @@ const RETRY_MS = 250;
 export function watchConsumers({ log, onStop }: Pick<SpaceScope, "log" | "onStop">, deps: RepairDeps): void {
   const { store, writer, names } = deps;
   const location = { bucket: names.bucket.leases, key: leaseKey("provisioner", "checkpoint") };
+  // The counts differ at first, so that the first round repairs.
   let [connectCount, connectCountAtRepair] = [1, 0];
   let wake = new AbortController();
   const stopping = new AbortController();
 
+  /** Returns false if the repair must be retried, because its lease was busy or was lost. */
   const repairAndCheckpoint = async (): Promise<boolean> => {
+    // Only the broker's current time is needed from this reply.
     const { atMs } = await streamState(store, names.dm);
     const current = connectCount;
     if (connectCountAtRepair !== current) {

@@ -41,6 +41,7 @@ async function serves(
   { endpoint, instanceId }: CallingInstance,
 ): Promise<boolean> {
   if (!isCoreEndpoint(endpoint)) return (await readSpec(context, endpoint, instanceId))?.spec.owner === principal.owner;
-  // All daemons share one owner, and each is named after its endpoint.
+  // A core endpoint is a built-in one, served by a daemon. All daemons share one owner, which is taken here from the
+  // provisioner's principal, and each is named after its endpoint.
   return samePrincipal(principal, { ...context.daemon(EndpointName.Provisioner), actor: endpoint });
 }

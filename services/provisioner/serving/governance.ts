@@ -7,7 +7,8 @@
  *
  * Invariants
  * 1. Of two revisions of a cluster (a group of commands), the later must extend the earlier, whichever registers first.
- * 2. The governed traits, `ai.cotal.guarded` and `ai.cotal.priced`, are removed only after a signed release.
+ * 2. The governed traits, `ai.cotal.guarded` and `ai.cotal.priced`, are removed only after the operator has signed a
+ *    statement that allows it, called a release (`traits.ts`).
  * 3. The head is updated by compare-and-set, and all checks are repeated after a conflict.
  */
 import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
@@ -83,6 +84,7 @@ async function readCompatibleHead(store: Store, plan: RegistrationPlan) {
   return { found, head: head && { ...head, bindings: await requiredBindings(store, head) } };
 }
 
+/** Throws if, for example, a required trait is dropped. Each of the `bindings` is a governed trait of one command. */
 function nextHead(head: GovernRow | undefined, { opId, instanceId, spec, submitted }: InstanceRegistration): GovernRow {
   return nextGovernanceHead(head, {
     endpoint: spec.endpoint,

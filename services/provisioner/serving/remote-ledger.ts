@@ -44,10 +44,12 @@ export function remoteServingLedger(send: OneShotCall): ServingLedger {
   };
 }
 
+/** Returns the JWT that directs an endpoint instance's logins to the auth callout. */
 export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
   return InstanceLoginAnswer.parse(await send(EndpointName.Auth, AuthCommand.InstanceLogin, login, DEADLINE_MS)).jwt;
 }
 
+/** Runs one step, such as `stage` or `renew`, on the instance authority of a user-owned service. */
 export async function requestServiceStep(send: OneShotCall, args: StepArgs): Promise<StepAnswer> {
   addBuiltinEndpoint(EndpointName.Auth, SERVICE_AUTHORITY_CLUSTER);
   return StepAnswer.parse(await send(EndpointName.Auth, ServiceCommand.Authority, args, DEADLINE_MS));

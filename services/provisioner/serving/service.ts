@@ -52,7 +52,7 @@ export async function registerService(
   { endpoint, instanceId: requestedId, userKey, clusterDigests, artifacts }: ServiceRegisterArgs,
 ): Promise<RegisterAnswer> {
   assertCustomEndpointName(endpoint);
-  // `serving` is undefined in an open space, which has no ledger or credentials.
+  // `serving` holds the ledger and signing key (unrelated to Serving over HTTP). An open space has neither.
   const { serving } = context;
   enforceRateLimit(context, owner);
   const published = artifactFetcher(context);
@@ -85,7 +85,7 @@ export async function registerService(
   return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
 }
 
-/** An endpoint that has only pools is virtual: it needs no running instance. */
+/** Sets `activation` for a virtual endpoint: one that has only pools, and so needs no running instance. */
 function activationOf(commands: SubmittedContract["commands"]): Pick<RegistrationSpec, "activation"> {
   if (commands.length === 0 || commands.some(({ pool }) => pool === undefined)) return {};
   return { activation: { capacity: commands.reduce((sum, { pool }) => sum + (pool?.capacity ?? 0), 0) } };
@@ -93,6 +93,7 @@ function activationOf(commands: SubmittedContract["commands"]): Pick<Registratio
 
 /** Keeps a crash-looping service from filling the ledger. */
 export function enforceRateLimit({ registrations }: SpaceContext, owner: string): void {
+  // `wait` returns the seconds until a token is available, or 0. `take` consumes one only if it is available.
   const wait = registrations.wait(owner);
   registrations.take(owner);
   if (wait === 0) return;

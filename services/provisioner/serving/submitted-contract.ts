@@ -58,6 +58,7 @@ export type SubmittedContract = {
 /** Shared by all submissions, so that compiled schemas are reused. */
 const validators = createValidators();
 
+/** `texts` are the artifacts sent with the request. Any others are read from the space with `published`. */
 export async function readSubmittedContract(
   clusterDigests: readonly string[],
   texts: readonly string[],

@@ -107,7 +107,10 @@ export async function requiredBindings(context: Store, { endpoint, bindings }: G
   return bindings.filter((_, index) => !released[index]);
 }
 
-/** Throws `expired` if a trait was added after this instance registered, so that it stops at its next renewal. */
+/**
+ * Throws `expired` if the endpoint now requires a trait that is not among those that an instance registered with
+ * (`served`), so that the instance stops at its next renewal.
+ */
 export async function assertKeepsTraits(context: Store, endpoint: string, served: GovernedBinding[]): Promise<void> {
   const head = await read(context, recordKey("govern", { endpoint }), GovernRow);
   const [missing] = droppedBindings(head === undefined ? [] : await requiredBindings(context, head), served);

@@ -19,6 +19,7 @@ type Grants = CallerPolicyRow["grants"];
 const MAX_PER_CALLER = 64;
 const MAX_FROM_ONE_OWNER = 24;
 
+/** The limits count subjects: a targeted command needs one for each of its modes, and any other command needs one. */
 const subjectCount = (grants: Grants): number => grants.reduce((sum, { modes }) => sum + (modes?.length ?? 1), 0);
 
 const commandsIn = (grants: Grants, endpoint: string): string[] =>
@@ -34,7 +35,10 @@ async function activeUid(context: ServiceContext, actor: Principal): Promise<str
   return head?.state === "active" ? head.lifecycleUid : undefined;
 }
 
-/** Replaces what the actor may call. `proposals` are those of the endpoint. */
+/**
+ * Replaces what the actor may call at the endpoint; without `commands`, it may call every approved command. `proposals`
+ * are the requests to serve that endpoint, approved or not.
+ */
 export async function allowCaller(
   context: ServiceContext,
   proposals: readonly Proposal[],

@@ -1,5 +1,6 @@
 /**
- * The `service` command, which any agent may call. It decides who may do what with user-owned services.
+ * The `service` command, which any agent may call. It decides who may do what with user-owned services. Each
+ * service is stored as a proposal: a request that one actor (the host) may serve a contract.
  *
  * Invariants
  * 1. A service is looked up under the caller's owner, which comes from the request subject. Only the operator sees all.
@@ -102,11 +103,12 @@ async function managedBy(
   }
   const found = visible.filter((proposal) => proposal.endpoint === endpoint);
   if (found[0] === undefined) throw noService(endpoint);
-  // A restore keeps proposals but not names, so the name may have another owner now.
+  // A restore keeps proposals but not who owns each endpoint name, so this name may have another owner now.
   if (!isOperator(context, caller)) await runStep(context, found[0], { op: "check-name" });
   return found;
 }
 
+/** Tells a service's host what `args.caller` may call, so that the host can filter its answer to `describe`. */
 async function view(context: ServiceContext, host: Caller, args: ServiceArgs<"view">): Promise<ServiceAnswer> {
   const proposal = await byId(context, host, args);
   await assertMayHost(context, host, proposal);

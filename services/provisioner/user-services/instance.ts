@@ -36,6 +36,7 @@ export async function registerApproved(
   await assertMayHost(context, caller, proposal);
   const { endpoint, instanceId } = proposal;
   const approved = { ...context, serving: throughAuthority(context, proposal, request.userKey) };
+  // Only a renewal names an epoch.
   if ("epoch" in request) return renewService(approved, caller, { ...request, endpoint, instanceId });
   if (request.endpoint !== endpoint || !hasContract(proposal, request.clusterDigests)) {
     throw denied("this is not the contract that was approved");

@@ -60,6 +60,7 @@ export function propose(context: ServiceContext, caller: Caller, args: ServiceAr
     if ((await writeRow(context.state, key, { proposals }, row?.revision)) === undefined) {
       throw notExecuted(ErrorCode.Conflict, "this owner's services changed meanwhile", "try again");
     }
+    // `statusOf` also creates the checkpoint that asks the owner for approval.
     return statusOf(context, draft);
   });
 }
@@ -102,6 +103,7 @@ async function assertCapacity({ state: { waiting } }: ServiceContext, owned: num
     throw notExecuted(ErrorCode.ResourceExhausted, message, "remove one with cotal service revoke");
   }
   await waiting.refresh();
+  // A proposal's approval is a checkpoint of the provisioner endpoint.
   if (waiting.count(EndpointName.Provisioner) < MAX_WAITING_PER_SPACE) return;
   const message = `this space already has ${MAX_WAITING_PER_SPACE} waiting proposals`;
   throw notExecuted(ErrorCode.ResourceExhausted, message, "try again when some have been answered");

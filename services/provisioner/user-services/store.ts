@@ -1,5 +1,6 @@
 /**
- * Reads user-owned services.
+ * Reads user-owned services. Each starts as a proposal: a request that an actor (its `host`) may serve an endpoint,
+ * which the owner approves or denies through a checkpoint.
  *
  * Invariant: a service's state is not stored. It is derived from the proposal's checkpoint until the service first
  * registers or is revoked, and then from its instance authority. No crash can therefore leave it out of date.
@@ -64,6 +65,7 @@ export const noService = (what: string) =>
 export const isSameInstance = (a: Pick<Proposal, "endpoint" | "name">, b: Proposal): boolean =>
   a.endpoint === b.endpoint && a.name === b.name;
 
+/** Has the auth service perform one step on the service's instance authority. */
 export function runStep(
   { serving }: ServiceContext,
   { host: { owner }, endpoint, name, instanceId }: Pick<Proposal, "host" | "endpoint" | "name" | "instanceId">,

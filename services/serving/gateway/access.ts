@@ -1,5 +1,6 @@
 /**
- * Authenticates signed requests, and checks what their sender may currently do.
+ * Authenticates signed requests, and checks what their sender may currently do. Services, principals and applications
+ * appear as the numbers under which their names are registered.
  *
  * Invariants
  * 1. Every decision uses reads that began after it was requested. Concurrent checks of one caller share those reads.
@@ -21,8 +22,10 @@ const MAX_CACHED = 1024;
 
 const verifyInThreadPool = promisify(verify);
 
+/** What a request says about its service and sender. `epoch` counts the sender's credentials for this service. */
 type Claim = Pick<Send, "ingress" | "service" | "principal" | "epoch">;
 type Authority = { readonly policy: Policy; readonly actor: ActiveActor | undefined };
+/** Further checks may share the read until it starts, which sets `isSent` (invariant 1). */
 type SharedRead = { isSent: boolean; readonly result: Promise<Authority | undefined> };
 
 /** An authenticated caller, and its permissions when they were last read. */
@@ -104,6 +107,7 @@ export class Access {
 
   async #read(service: number, principal: number): Promise<Authority | undefined> {
     const reading = this.#store.read(service, servingKey.policy(principal));
+    // A principal that has not been seen may be invented, so look up its name only once it is known to have a policy.
     if (!this.#lastKeys.has(principal) && (await reading) === undefined) return undefined;
     const [policy, actor] = await Promise.all([
       reading,

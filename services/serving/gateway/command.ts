@@ -57,6 +57,7 @@ function isFinal({ rejection, operation }: Progress): boolean {
   return rejection !== undefined || (operation !== undefined && operation.value.phase !== "pending");
 }
 
+/** `input` is the request's position in the stream. `isNew` is false if the same bytes were already stored. */
 type Accepted = { readonly input: number; readonly isNew: boolean };
 
 async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): Promise<Accepted> {
@@ -67,6 +68,7 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
     try {
       const { seq, data } = await store.createOnce(store.subjects.input(caller.service, send), frame);
       if (!frame.equals(data)) throw refuse("sequence_conflict");
+      // `createOnce` returns this very buffer only if it wrote it.
       const isNew = data === frame;
       if (isNew) quotas.onAccepted(seq);
       return { input: seq, isNew };
@@ -75,14 +77,15 @@ async function accept(realm: Realm, caller: Caller, send: Send, frame: Buffer): 
       exhausted = "storage_full";
     }
   }
+  // The quota is exhausted, so only a retry of a request that is already stored succeeds.
   const input = await findInput(realm, caller, send.sequence, frame);
   if (input === undefined) throw refuse(exhausted);
   return { input, isNew: false };
 }
 
 /**
- * Checks the caller's permission for the application that the command would reach. If the command would cancel a
- * pending operation, `cancels` is the input that admitted it.
+ * Checks the caller's permission for the endpoint (`application`) that the command would reach. If the command would
+ * cancel a pending operation, `cancels` is the position of the input that admitted it.
  */
 async function authorize({ store, access }: Realm, caller: Caller, send: Send): Promise<{ readonly cancels?: number }> {
   const command = callerCommand(send);

@@ -40,6 +40,7 @@ export type GatewayOptions = {
   /** Allowed names in the Host header, in lower case and without a port. */
   readonly hosts: readonly string[];
   readonly origins: readonly string[];
+  /** Looks up a space by name. Throws if the gateway does not serve it. */
   readonly realm: Exchange["realm"];
   readonly telemetry: GatewayTelemetry;
   readonly bodyTimeoutMs?: number;
@@ -83,6 +84,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   return { port: (app.server.address() as AddressInfo).port, close };
 }
 
+/** `exchange` builds the context of one HTTP request. It is unrelated to the token exchange. */
 function addRoutes(app: FastifyInstance, options: GatewayOptions, exchange: (reply: FastifyReply) => Exchange): void {
   const { responded } = options.telemetry;
   app.get(ServingRoute.Discovery, async (request, reply) => {
@@ -129,6 +131,7 @@ function checkHeaders(
   return origin === undefined || origins.includes(origin) ? undefined : "foreign_origin";
 }
 
+/** An API that the specification names but does not define has a refusal of its own. */
 function unknownRoute(url: string): Reason {
   const [, name = ""] = url.replace(ROUTE_PROFILE, "").split(/[/?]/);
   return UNSUPPORTED_PROFILES.get(name) ?? "unknown_route";

@@ -39,6 +39,7 @@ function tlsFiles({ host, plain, tlsCert: cert, tlsKey: key }: ServingSettings):
   );
 }
 
+/** Reuses the port saved in `file`. If there is none or it is taken, picks a random one and saves that. */
 async function startOnSavedPort(
   file: string,
   start: (port: number) => Promise<Gateway>,

@@ -15,9 +15,10 @@ export type QuotaLimits = { readonly maxInputs: number; readonly maxBacklog: num
 type Exhausted = "storage_full" | "backlog_full" | undefined;
 type Usage = Exhausted | "only_reserve_left";
 
-/** Fractions of `maxInputs`: the reserve, and the requests after which a caller may not use it. */
+/** Fractions of `maxInputs`. The last `RESERVE` is only for callers that have stored less than `CALLER_SHARE`. */
 const RESERVE = 0.05;
 const CALLER_SHARE = 0.01;
+/** How many requests may reuse one count of a caller's inputs. */
 const MAX_REQUESTS_PER_COUNT = 100;
 /** Per operation. While the service's processor is down, an operation stays pending and cancellations could pile up. */
 const MAX_CANCELS_OVER_BACKLOG = 4;
@@ -42,6 +43,7 @@ export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: Quo
   let newest = Infinity;
 
   const count = async (service: number): Promise<Usage> => {
+    // `cursor` is the position of the last input that the processor handled, and `inputs` is how many it has handled.
     const { cursor, inputs } = (await store.read(service, servingKey.active))?.value ?? NO_ACTIVITY;
     safeBefore.set(service, cursor + Math.min(maxBacklog, unreserved - inputs));
     if (newest >= cursor && isSafe(service)) return undefined;

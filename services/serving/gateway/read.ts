@@ -1,6 +1,7 @@
 /**
  * The gateway's read and discovery routes. A read request has a query and a signed proof, which names the caller and
- * contains the query's digest. Discovery needs no signature.
+ * contains the query's digest. Discovery needs no signature. An `Exchange` is the context of one HTTP request, and is
+ * unrelated to the token exchange.
  *
  * Invariants
  * 1. Keys are built from the authenticated principal, so a caller can read only its own records.

@@ -12,7 +12,7 @@ export type Realm = {
   readonly access: Access;
   readonly quotas: Quotas;
   readonly watch: WatchOperation;
-  /** Runs an authenticated request, or throws `too_many_requests`. */
+  /** Runs an authenticated request, or throws `too_many_requests`. `principal` is the caller's numeric Serving ID. */
   readonly limit: <T>(principal: number, run: () => Promise<T>) => Promise<T>;
 };
 

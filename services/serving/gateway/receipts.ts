@@ -8,7 +8,7 @@ import { type Stored, dispositionOf, receiptOf, statusOf } from "../../../shared
 import type { Caller } from "./access.ts";
 import type { Realm } from "./realm.ts";
 
-/** How often a waiting request reads the store, in case an announcement was lost. */
+/** How often a waiting request reads the store, in case the processor's announcement of a commit was lost. */
 export const POLL_MS = 1000;
 
 /** Both fields are absent until the service has processed the stored request. */

@@ -34,7 +34,7 @@ async function connect(
   const login = await credential({ profile: "serving-caller", account: "front", endpoint, ...incarnation });
   const { nc, inboxPrefix, closed, close } = await scope.connectForTask(endpoint, login, RECONNECT_FOREVER);
   scope.reopenOn(closed);
-  // Unlike `scope.onClose`, this also works if the space closed while connecting.
+  // Close with the daemon's front connection. Unlike `scope.onClose`, this works if the space closed while connecting.
   void front.closed.then(close);
   const digests = new Map<string, Digests>(
     APPLICATION_CLUSTER.commands.map(({ name, input, output }) => [

@@ -26,7 +26,7 @@ export type FeedHandlers = {
   readonly onFailure: (error: CotalError) => void;
 };
 
-/** Starts after the position `cursor`, and returns a function that stops the feed. */
+/** Starts after the stream sequence `cursor`, and returns a function that stops the feed. */
 export function feedInputs(store: ServingStore, service: number, cursor: number, handlers: FeedHandlers): () => void {
   let received = 0;
   const stop = (): void => {

@@ -37,6 +37,7 @@ export type OutboxOptions = {
 /** Returns a function to call with the state at startup and after each commit. */
 export function createOutbox(options: OutboxOptions): (active: Active) => void {
   let pending: readonly Invocation[] = [];
+  // `slots` has one call for each pending operation. `cancelled` has the calls that the latest commit cancelled.
   return ({ slots, cancelled }) => {
     const added = slots.filter((slot) => !pending.includes(slot));
     pending = slots;
@@ -75,12 +76,14 @@ async function callApplication(
   command: string,
   slot: Invocation,
 ): Promise<unknown> {
+  // Stored records refer to names by number.
   const [endpoint, service, caller] = await Promise.all([
     store.nameOf("application", slot.target),
     store.nameOf("service", slot.service),
     store.nameOf("principal", slot.principal),
   ]);
   const { operation, revision, codec, deadline, payload } = slot;
+  // The idempotency key (invariant 2).
   const key = sha256(`${configuration.ingress} ${caller} ${operation}`).slice(0, 32);
   const args: InvocationArgs = { key, service, caller, operation, revision, codec, deadline, payload };
   return (await call(endpoint, command, args, { deadlineMs: ATTEMPT_MS })).data;

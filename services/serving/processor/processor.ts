@@ -15,10 +15,10 @@ import { ServiceState } from "./state.ts";
 
 export type ProcessorOptions = {
   readonly store: ServingStore;
-  /** Calls an application. */
+  /** Calls the application: the endpoint that handles the service's commands. */
   readonly call: Call;
   readonly telemetry: ProcessorTelemetry;
-  /** How often the observer checks deadlines. */
+  /** How often the observer (`observer.ts`) checks deadlines. It appends a timeout to the log for each that passed. */
   readonly observeMs?: number;
   /** How long after a deadline the processor ends the wait itself, if the observer has not. */
   readonly graceMs?: number;
@@ -49,6 +49,7 @@ export async function runProcessor(
       const { inputs, isCaughtUp } = await queue.take();
       // Force timeouts only when caught up, so that a stored reply wins however long the processor was down.
       const overdueAt = isCaughtUp ? Date.now() - graceMs : 0;
+      // Each slot is a pending operation.
       if (inputs.length === 0 && state.active.slots.every(({ deadline }) => deadline >= overdueAt)) continue;
       const rejections = await state.commit(inputs, overdueAt);
       sendCalls(state.active);
@@ -65,6 +66,7 @@ export async function runProcessor(
 /** Buffers the feed. `take` returns without inputs when the feed is idle or `signal` aborts. */
 function openQueue(store: ServingStore, service: number, cursor: number, signal: AbortSignal) {
   const waiting: Input[] = [];
+  // Inputs in the log that the feed has not yet delivered. `Infinity` until the feed first reports.
   let undelivered = Infinity;
   let failure: Error | undefined;
   let resume: (() => void) | undefined;

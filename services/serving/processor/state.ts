@@ -1,6 +1,6 @@
 /**
  * Applies inputs to a service's state and commits the result, for the service's processor. The `Active` record holds
- * the position in the input log and one slot for each pending operation.
+ * the position in the input log and, for each pending operation, a slot that describes its call to the application.
  *
  * An atomic batch costs the broker many times more than one message, so most commits are one message: the `Active`
  * record, with the changed operations and rejections inside it. Those that are final are then copied to their own keys.
@@ -84,6 +84,7 @@ export class ServiceState {
     this.#active = await (inputs.some(isAdministrative) ? this.#writeBatch(next) : this.#writeMessage(next));
 
     // Requests wait for an operation to end, so inputs that only admitted a pending operation are not announced.
+    // A slot's `correlation` is the position of the input that admitted its operation.
     const others = inputs.filter(({ position }) => !next.slots.some(({ correlation }) => correlation === position));
     const affected = [...others.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
     const operations = affected.map(({ hex }) => ({ key: hex, record: writes.get(hex) }));
@@ -92,7 +93,7 @@ export class ServiceState {
     return rejections;
   }
 
-  /** `writes` collects the changed records as hex, by key. */
+  /** Loads `keys` into a proposal: a working copy of the state. `writes` collects its changed records as hex. */
   async #propose(keys: readonly Key<unknown>[]) {
     const loaded = await Promise.all(keys.map((key) => this.#read(key)));
     const values = new Map(keys.map(({ hex }, index) => [hex, loaded[index]]));

@@ -14,6 +14,7 @@ import { requireRun } from "./access.ts";
 
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
 const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
+/** Clears the fields of a run's row that delay it, so that a host loads the run at once. */
 const LOAD_NOW = { paused: undefined, wake: undefined, retry: undefined };
 
 export function assertUnfinished({ runId, end }: RunRow): void {
@@ -29,6 +30,7 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   const { runId, step, value } = args;
   const row = await requireRun(host, caller, runId);
   if (row.end?.state === "cancelled") assertUnfinished(row);
+  // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
     ([key, { kind, name }]) => kind === "checkpoint" && [undefined, key, name].includes(step),
   );

@@ -10,7 +10,7 @@ import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
 
-/** Bounds the memory of commands that read a whole journal. */
+/** Bounds the memory of commands that load a whole journal. Those that change a run are counted separately. */
 const CONCURRENT_JOURNALS = 4;
 
 export function workflowHandlers(host: HostContext): HandlerTable {

@@ -12,7 +12,7 @@ import { accessOf, requireRun } from "./access.ts";
 
 const DEFAULT_PAGE = 50;
 const STUCK_FAILURES = 5;
-/** A page ends with the step that exceeds this size. */
+/** A page ends with the step that takes its total size past this. */
 const PAGE_BYTES = 192 * 1024;
 
 /** Sorts by creation time, and is unique. */
@@ -78,6 +78,7 @@ export async function listSteps(host: HostContext, caller: Caller, args: shape.S
 /**
  * The journal stores only a hash of each step's input, so the inputs come from replaying the program. With `after`,
  * only the steps that changed after that stream sequence are returned, without a replay and so without inputs.
+ * `position` is the stream sequence read up to, which the next call can pass as `after`.
  */
 async function readSteps(
   host: HostContext,

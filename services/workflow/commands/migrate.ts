@@ -1,5 +1,6 @@
 /**
- * Replaces the program of an unfinished run.
+ * Replaces the program of an unfinished run. An orphan is a recorded step that the new program does not reach, and
+ * `overrides` names orphans that would block the migration but that the caller agrees to drop.
  *
  * Invariants
  * 1. The new program is checked against a journal that nobody is appending to, and takes effect with one write to the
@@ -51,6 +52,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   );
   const plan = await planMigration(host.compile(source, row.name), run, {
     overrides,
+    // The `notify` steps whose notices have all been delivered. As orphans, they do not block the migration.
     carried: notifies.map(([key]) => key),
   });
   const [first, ...others] = plan.errors;
@@ -58,6 +60,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   return { ...plan, entries: run.journal.length };
 }
 
+/** Sets `heldUntil`, waits for the run's driver to release it, then calls `work`. */
 async function whileHeld<T>(host: HostContext, runId: string, work: (row: RunRow) => Promise<T>): Promise<T> {
   const { table, stopping: signal } = host;
   const heldUntil = host.now() + HOLD_MS;

@@ -22,6 +22,7 @@ export async function pruneRuns(
   const { table, store } = host;
   await table.catchUp();
   const cutoff = host.now() - olderThanMs;
+  // `cleanedUp` means that the ended run's steps, agents and identity have been stopped.
   const old = table.all().filter(({ end, cleanedUp }) => cleanedUp === true && end !== undefined && end.at <= cutoff);
   const batch = old.slice(0, BATCH);
   if (batch.length === 0) return { pruned: 0, remaining: 0 };
@@ -32,13 +33,14 @@ export async function pruneRuns(
   try {
     await mapConcurrent(batch, CONCURRENCY, async ({ runId, startId }) => {
       const start = startId === undefined ? undefined : await store.workflow.read(workflowKey.start(startId), StartRow);
-      // Once freed, the idempotency key may be bound to a new run, so purge only up to this revision.
+      // The start row maps an idempotency key to its run. A new run may reuse the key, so purge only to this revision.
       if (startId !== undefined && start?.value.runId === runId) {
         await purge(bucketStream(bucket), {
           filter: kvKey(bucket, workflowKey.start(startId)),
           seq: start.revision + 1,
         });
       }
+      // Chunks are compressed copies of parts of the journal, which is in the `wfj` stream.
       await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.chunks(runId)) });
       await purge(spaceNames(store.space).wfj, { filter: journalSubject(store.space, runId) });
       await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.data(runId)) });

@@ -105,6 +105,7 @@ async function createRun(host: HostContext, row: RunRow, { source, input = null,
 }
 
 export function checkInput(input: unknown): void {
+  // The second argument of `isBounded` is the depth to start counting at, so this allows `valueDepth` levels.
   const isValid =
     isBounded(input, MAX_DEPTH - LIMITS.valueDepth + 1) &&
     nonJsonPath(input, "input") === undefined &&
@@ -116,7 +117,7 @@ export function checkInput(input: unknown): void {
   );
 }
 
-/** Returns the run id that the key belongs to. */
+/** Binds the idempotency key (as `startId`) to `runId` unless it is bound already. Returns the run id that it has. */
 async function bindKey({ store }: HostContext, startId: string, runId: string, fingerprint: string): Promise<string> {
   if (await store.workflow.create(workflowKey.start(startId), { runId, fingerprint })) return runId;
   const bound = (await store.workflow.require(workflowKey.start(startId), StartRow)).value;

@@ -51,6 +51,7 @@ export async function admitRun(host: HostContext, request: RunAdmitArgs, restore
   await host.store.admission.create(admissionKey("admission", request.runId), admission);
 }
 
+/** A restore moves a run's admission to the key `restored`. That one applies until the run is admitted again. */
 export async function readAdmission({ admission }: Store, { runId, restored }: RunRow): Promise<Admission> {
   return (await admission.require(admissionKey(restored === true ? "restored" : "admission", runId), Admission)).value;
 }
@@ -63,7 +64,7 @@ export async function recordRevocation({ store, now }: HostContext, runId: strin
   await store.admission.create(admissionKey("revoked", runId), { version: 1, runId, revokedAt: now() });
 }
 
-/** Logs in to the store account with a `takeoverId`, and otherwise to the front account. */
+/** With a `takeoverId`, logs in to the store account to use the run's journal. Otherwise, to the front account. */
 export async function logInAsRun(host: HostContext, runId: string, takeoverId?: string): Promise<RunLogin> {
   await assertNotRevoked(host.store, runId);
   try {

@@ -29,7 +29,7 @@ export async function cleanUp(run: LoadedRun, end: RunEnd): Promise<Partial<RunR
   return { cleanedUp: true, retry: undefined };
 }
 
-/** Without an identity, or with a damaged journal, steps are stopped but that is not recorded. */
+/** If the run was revoked or its journal is damaged, opens it read-only: steps are then stopped without a record. */
 async function openJournal(run: LoadedRun): Promise<OpenJournal> {
   try {
     return await run.journal();

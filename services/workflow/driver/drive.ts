@@ -17,11 +17,15 @@ import { executeRun } from "./execute.ts";
 import { type LoadedRun, loadRun } from "./loaded-run.ts";
 import { endAsRevoked } from "./revocations.ts";
 
-/** `seen` is the row that made the run due. Nothing happens if another host has claimed the run since. */
+/**
+ * `seen` is the row that made the run due. Nothing happens if another host has claimed the run since.
+ * While `othersAreQueued` reports other runs waiting, this one is released once its time slice has ended.
+ */
 export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued: () => boolean): Promise<void> {
   const claimed = await host.table.update(seen.runId, (row) => {
     if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
-    // A migration sets `heldUntil`. Until then, a run is claimed only to release it from its previous host.
+    // `heldUntil` keeps a run unloaded while a migration is checked. Until that time, the run is claimed only to
+    // release it from its previous host.
     const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
     if (isHeld && row.host === undefined) return undefined;
     const heldUntil = isHeld ? row.heldUntil : undefined;

@@ -29,9 +29,13 @@ const JOURNAL_FULL: RunError = {
   message: "the run's journal has grown beyond 64 MiB",
   next: "return smaller results from steps, or split the work into several runs",
 };
-/** A run with more watches than this would outgrow its row, so it stays loaded. */
+/**
+ * A watch names a message whose arrival wakes an unloaded run. A run with more watches than this would outgrow its row,
+ * so it stays loaded.
+ */
 const MAX_STORED_WATCHES = 1000;
 
+/** Why execution stopped. A `released` run is unloaded but not finished, and `fields` are changes to its row. */
 export type Stop =
   | { readonly kind: "ended"; readonly end: RunEnd; readonly output: Json }
   | { readonly kind: "released"; readonly fields: Partial<RunRow> };
@@ -61,8 +65,10 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   );
   const decide = (): Stop | undefined => {
     const current = host.table.cached(row.runId);
+    // The run was claimed again or ended from outside.
     if (current?.fencingToken !== row.fencingToken || current.end !== undefined) return GIVE_WAY;
     if (journal.stored.bytes > MAX_JOURNAL_BYTES) return failed(JOURNAL_FULL, host.now());
+    // `heldUntil` is set while a migration is checked.
     if (host.stopping.aborted || current.heldUntil !== undefined) drainUntil ??= host.now() + DRAIN_MS;
     if (drainUntil !== undefined) {
       return (journal.isIdle() && !dispatcher.isCalling()) || host.now() > drainUntil ? GIVE_WAY : undefined;

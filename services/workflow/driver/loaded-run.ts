@@ -85,7 +85,8 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       now,
     });
     progress = opened.stored;
-    // The replay does not wait for this. If it fails, the write at release reports the fault.
+    // Replaying the journal does not wait for this write. A failure is ignored, because the status is written again
+    // when the host releases the run, and that write reports its errors.
     if (row.end === undefined) runningStatusWrite = putStatus("running").catch(() => undefined);
     return opened;
   };
@@ -113,6 +114,7 @@ function runConnections(host: HostContext, runId: string) {
   let isClosed = false;
   const open = async (purpose: "journal" | "client"): Promise<Connection> => {
     if (isClosed) throw notExecuted(ErrorCode.Unavailable, "the run has been unloaded");
+    // The nonce is a takeover ID. With one, the login is to the store account; without, to the front account.
     const login = await logInAsRun(host, runId, purpose === "journal" ? generateNonce(random) : undefined);
     const connection = await host.connect(`run ${runId} ${purpose}`, login, { kind: "bounded", attempts: 3 });
     login.renewWhileOpen(connection);
@@ -138,6 +140,7 @@ function createClient(connection: Connection, { space, identity: { owner, actor,
   const endpoints = createEndpointClient({ transport, validators });
   const call = callOn(transport);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
+  // The manager's contract is built in. For other endpoints, `published` looks up the contract that they registered.
   const [builtIn, published] = [
     createGoals({ ...sender, transport }),
     createSessionGoals({ ...sender, transport }, call),

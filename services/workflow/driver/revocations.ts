@@ -8,6 +8,7 @@ import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./a
 /** Once one run of a starter passes the check, that starter's other runs are skipped. */
 export async function endRevokedRuns(host: HostContext): Promise<void> {
   const validStarters = new Set<string>();
+  // A run that was restored from a backup is skipped until it has a new identity.
   const unfinished = host.table.all().filter(({ end, restored }) => end === undefined && restored !== true);
   for (const row of unfinished) {
     if (validStarters.has(row.starterUid)) continue;

@@ -11,6 +11,7 @@ const FLUSH_MS = 100;
 export function createRunLog({ store: { workflow }, telemetry }: HostContext, runId: string) {
   const key = workflowKey.log(runId);
   const unsaved: RunLogLine[] = [];
+  // The last line's time, and how many lines before it had that same time.
   const previous = { at: 0, count: 0 };
   let timer: NodeJS.Timeout | undefined;
   let saving = Promise.resolve();
@@ -18,6 +19,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
   const save = async (): Promise<void> => {
     if (unsaved.length === 0) return;
     const { value, revision } = (await workflow.read(key, LogRow)) ?? { value: { lines: [] }, revision: 0 };
+    // Removes duplicates: a resumed run can log a line that is already stored.
     const lines = new Map([...value.lines, ...unsaved.splice(0)].map((line) => [`${line.id} ${line.text}`, line]));
     await workflow.write(key, { lines: [...lines.values()].slice(-MAX_LINES) }, revision);
   };
@@ -31,6 +33,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
     // The run's clock is the same in every replay, so a line that is logged again gets the same id.
     previous.count = previous.at === at ? previous.count + 1 : 0;
     previous.at = at;
+    // A later step is already in the journal, so an earlier execution has logged this line.
     if (replayed) return;
     unsaved.push({
       id: `${at}.${line}.${previous.count}`,

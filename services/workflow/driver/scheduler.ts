@@ -25,6 +25,7 @@ const RETRY_MS = 1000;
 const STOP_MS = 7000;
 
 export type Scheduler = {
+  /** `loaded` runs are being driven by this host, and `queued` ones are waiting for a free slot. */
   readonly counts: () => { readonly loaded: number; readonly queued: number };
   /** Call after `host.stopping` has aborted. Resolves once every run has been released. */
   readonly stop: () => Promise<void>;
@@ -69,6 +70,7 @@ export function startScheduler(host: HostContext): Scheduler {
     watched.delete(runId);
     queued.delete(runId);
     if (stopping.aborted || driving.has(runId) || row.cleanedUp === true || row.paused !== undefined) return;
+    // `heldUntil` keeps a run unloaded while a migration is checked, so it replaces the run's own wake condition.
     const wake: Wake | undefined = row.heldUntil === undefined ? row.wake : { at: row.heldUntil };
     if (row.host !== undefined && row.host !== host.id) watched.set(runId, peers.watch(row.host, row));
     else if (row.host !== undefined || wake === undefined) enqueue(row);

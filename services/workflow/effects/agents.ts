@@ -29,6 +29,7 @@ import { chatPosition } from "./waits.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
+/** The error code that a workflow program sees for each failure (docs/reference/workflow-errors.md). */
 const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
   permit: "L4001",
   down: "L4002",
@@ -37,7 +38,10 @@ const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
   "worktree-busy": "L4008",
 };
 
-/** Recorded with a `spawn` step. In a fork, `run` is another run's id if the agent was adopted. */
+/**
+ * Recorded with a `spawn` step, as its `external`. `run` is the run that spawned the agent. It is another run if this
+ * one is a fork that adopted the agent instead of spawning its own. `join` lists the channels that the agent joins.
+ */
 const Spawned = z.object({ name: z.string(), run: z.string(), join: z.array(z.string()) });
 /** Recorded with a `conclave` step. `guests` are the members that did not join the channel when they were spawned. */
 const Conclave = z.object({ channel: z.string(), guests: z.array(z.string()) });
@@ -119,7 +123,7 @@ function supervisionOf(value: unknown): SpawnArgs["supervise"] {
   return data === false ? { maxRestarts: 0 } : undefined;
 }
 
-/** Despawns the run's agents. One that a fork has adopted stays for as long as the run that spawned it needs it. */
+/** Despawns the run's agents, except adopted ones whose spawning run has not ended. */
 export async function despawnAgents(run: EffectContext): Promise<void> {
   const spawners = new Map(spawnsOf(run).map((spawned) => [spawned.name, spawned.run]));
   await mapConcurrent([...spawners], DESPAWN_CONCURRENCY, async ([name, runId]) => {
@@ -141,6 +145,7 @@ const prompting: Effect<"turn" | "ask"> = {
   prepare: async (run, { input: { agent } }) => {
     // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.
     const [after] = await Promise.all([chatPosition(run), (await run.journal()).flush()]);
+    // The flush ensures that `noticesFor` sees every earlier step of the journal.
     return { agent, after, notices: noticesFor(run, agent) };
   },
   advance: async (run, request) => {

@@ -1,8 +1,8 @@
 /**
  * `cotal.call`: calls a command as the run, with the step's request id.
  *
- * Invariant: a request that may have run is sent again only if its command is a `read`, or is journaled and therefore
- * deduplicated by its id. Otherwise the step fails with an unknown outcome.
+ * Invariant: a request that may have run is sent again only if its command is a `read`, or is of class `journal` and
+ * therefore deduplicated by its id. Otherwise the step fails with an unknown outcome.
  */
 import { z } from "zod";
 import { mayRetryCall } from "../../../shared/client/rpc/retry.ts";
@@ -29,7 +29,7 @@ const Attempts = z.object({
   nextAt: z.number().optional(),
   /** Whether an earlier attempt may have run. */
   mayHaveRun: z.boolean(),
-  /** The endpoint, if the command is journaled. */
+  /** The endpoint, if the command is of class `journal` and is therefore submitted as a goal. */
   submittedTo: z.string().optional(),
 });
 type Attempts = z.infer<typeof Attempts>;
@@ -43,6 +43,7 @@ export const call: Effect<"call"> = {
     // No retry was scheduled, so the step may have been interrupted after its request was sent.
     if (nextAt === undefined) return attempt(run, request, { ...before, mayHaveRun: true });
     if (nextAt > run.host.now()) return waiting({ at: nextAt });
+    // Clear `nextAt` before sending, so that the step counts as possibly sent if this host crashes.
     await writeAttempts(run, request, before);
     return attempt(run, request, before);
   },
@@ -126,7 +127,7 @@ function outcomeOf(goal: GoalProgress): Progress {
 const readAttempts = ({ host, row }: EffectContext, { requestId }: Pick<Request, "requestId">) =>
   host.store.workflow.read(workflowKey.retry(row.runId, requestId), Attempts);
 
-/** Throws if the run has been released, because its next driver may already have sent the request. */
+/** Throws if this host no longer drives the run, because the next driver may already have sent the request. */
 async function writeAttempts(run: EffectContext, request: Request, attempts: Attempts): Promise<void> {
   const { host, row } = run;
   const revision = (await readAttempts(run, request))?.revision ?? 0;

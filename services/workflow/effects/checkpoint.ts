@@ -70,6 +70,7 @@ function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
   const at = Math.min(settledAt, deadline);
   if (answer === undefined) return succeeded({ status: "expired", at }, at);
   const { by, note, artifact } = answer;
+  // The state `resumed` means approved. A denial also resolves the step, with `approved: false`.
   const verdict = { approved: state === "resumed", ...(note !== undefined && { note }) };
   const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
   return succeeded({ status: "resolved", value, by, at, ...(artifact !== undefined && { artifact }) }, at);

@@ -2,7 +2,8 @@
  * Performs the effects of one loaded run, and knows what each is waiting for.
  *
  * Invariants
- * 1. An effect waits only through a `Wake`, so the same conditions can be stored when the run is unloaded.
+ * 1. An effect waits only through a `Wake` (a time, or messages to watch for), so the same conditions can be stored
+ *    when the run is unloaded from memory.
  * 2. An effect is stopped only after its own request in flight has ended, so that request cannot start it again.
  */
 import { backoffDelay } from "../../../shared/async/backoff.ts";
@@ -34,7 +35,7 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   post,
 };
 
-/** The longest wait for a request in flight when an effect is stopped. Without it, a slow endpoint could block that. */
+/** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */
 const SETTLE_MS = 2000;
 
 const effectOf = (kind: EffectKind): Effect<EffectKind> => EFFECTS[kind] as Effect<EffectKind>;
@@ -53,6 +54,7 @@ export type Dispatcher = {
   readonly idleState: (
     requests: readonly EffectRequest[] | undefined,
   ) => { readonly wake: Wake; readonly since: number; readonly retry: RunRow["retry"] } | undefined;
+  /** Whether a `call` step has a request in flight. The driver gives it time to finish before releasing the run. */
   readonly isCalling: () => boolean;
   /** Stops watching. The effects themselves continue. */
   readonly close: () => Promise<void>;

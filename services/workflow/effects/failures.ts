@@ -28,7 +28,10 @@ export const runErrorOf = ({ code, message, next }: Failure): RunError => ({
   next,
 });
 
-/** The program sees `languageCode` as the error's `code`, and the failure's own code as its `kind`. */
+/**
+ * The program sees `languageCode` as the error's `code`, and the failure's own code as its `kind`. `L4000` is the
+ * general code for a failed step.
+ */
 export function failedStep(failure: Failure, languageCode = "L4000"): Extract<EffectOutcome, { status: "failed" }> {
   const { next, outcome } = failure;
   const { code: kind, message } = runErrorOf({

@@ -34,6 +34,7 @@ export async function readGoal(run: EffectContext, step: GoalStep): Promise<Goal
     const state = fact.outcome === "ran" && fact.error === undefined ? "succeeded" : "failed";
     return { status: "ended", state, error: fact.error, at: fact.ts };
   }
+  // A fact that reaches this point was stored at or after the deadline.
   if (isOverdue || fact !== undefined) {
     await cancelGoal(run, step);
     const error = { code: ErrorCode.DeadlineExceeded, message: "the step did not finish before its deadline" };
@@ -43,7 +44,7 @@ export async function readGoal(run: EffectContext, step: GoalStep): Promise<Goal
   return decision && waiting({ at: step.dueAt, watches: [{ stream: spaceNames(space).epf, filter, after: 0 }] });
 }
 
-/** Submits the goal unless that has been done. */
+/** Submits the goal unless that has been done, and returns its progress. */
 export async function advanceGoal(
   run: EffectContext,
   step: GoalStep,

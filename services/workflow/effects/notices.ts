@@ -39,7 +39,7 @@ export const notify: Effect<"notify"> = {
 /** The notices that no turn has carried yet. `step` is the key of the `notify` step. */
 export function undeliveredNotices(entries: readonly JournalEntry[]): (Notice & { agent: string; step: string })[] {
   const notices = new Map<string, Notice & { agent: string; step: string }>();
-  // A fork spawns its agents again under new names.
+  // A fork spawns its agents again under new names. This maps each name in the original run to the new one.
   const respawned = new Map<unknown, string>();
   for (const entry of entries) {
     const { kind, status, external, inherited, result } = entry;
@@ -64,6 +64,7 @@ export const noticesFor = ({ entries }: EffectContext, agent: string): Notice[] 
     .slice(0, MAX_PER_TURN)
     .map(({ id, text }) => ({ id, text }));
 
+/** Records that the step with the key `by` carried the notice `id`. */
 export async function markConsumed({ host, row }: EffectContext, agent: string, id: string, by: string): Promise<void> {
   const { records } = host.store;
   const spec = await records.read(noticeKey(row.runId, agent, id, "spec"), z.unknown());

@@ -35,7 +35,7 @@ export const post: Effect<"post"> = {
     const { append } = createWriter((await client()).connection);
     const write = [spaceNames(space).chat, subject, encodeJson(message)] as const;
     const { duplicate } = await append(...write, { msgId: id });
-    // Message ids are shared by all senders, so the duplicate may be someone else's. If so, post without an id.
+    // The broker deduplicates across senders, so the duplicate may be someone else's. If so, post without `msgId`.
     if (duplicate && !(await isStored(store, subject, id))) await append(...write);
     return succeeded({ id });
   },

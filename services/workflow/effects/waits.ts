@@ -23,9 +23,13 @@ import { channelDenied } from "./post.ts";
 /** Longer posts are cut, so that a peer cannot make a step's result too large. */
 const MAX_TEXT_CHARACTERS = 32_768;
 
-/** Recorded with a wait, turn or ask: the last sequence of the chat stream when it began. */
+/**
+ * Recorded as the `external` of a wait, turn or ask. `after` is the chat stream's sequence after which posts count.
+ * `agent` is the agent that was prompted, or whose reply is awaited.
+ */
 const Position = z.object({ after: z.int(), agent: z.string().optional() });
 
+/** The awaited event and its time or, if it has not happened, when to check again. */
 type Observation = { readonly result: { readonly at: number; readonly [field: string]: unknown } } | Wake;
 
 const checkSleep = async ({ host }: EffectContext, { dueAt = 0 }: EffectRequest<"sleep">): Promise<Progress> =>
@@ -62,6 +66,7 @@ async function observe(run: EffectContext, request: EffectRequest<"wait">, now: 
   const { event } = request.input;
   const { space, identity } = run.admission;
   const access = await checkAdmission(run.host.store, run.admission);
+  // An empty `post` selects every valid channel post.
   const posts = { stream: spaceNames(space).chat, after: Position.parse(request.external).after, post: {} };
   if ("agent" in event) {
     if (event.event === "down") return observeDown(run, event.agent);

@@ -19,10 +19,11 @@ export type Journal = {
   readonly entries: JournalEntry[];
   /** The latest takeover. */
   activation?: Activation | undefined;
-  /** The ordinal of the last record, or -1. */
+  /** The ordinal of the last record, or -1. Records (step entries and activations) are numbered from 0. */
   high: number;
   /** The stream sequence of the last record, or 0. */
   lastSeq: number;
+  /** The uncompressed size of all records. */
   bytes: number;
   /** How much of the above has been copied to chunks. */
   chunked: { readonly entries: number; readonly high: number; readonly bytes: number };

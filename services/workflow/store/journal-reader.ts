@@ -21,7 +21,10 @@ const INACTIVE_NS = 30e9;
 /** `v`, `kind`, `run`, `n` (the record's ordinal), `at` and `entry`. */
 const STEP_RECORD_FIELDS = 6;
 
-/** Reads the records after a stream sequence, by default all. Throws `failed-precondition` if they are damaged. */
+/**
+ * Reads the records after a stream sequence, by default all. Throws `failed-precondition` if they are damaged, unless
+ * `skipDamage` is set. A complete read starts from the cached copies of older records (`journal-chunks.ts`).
+ */
 export async function readJournal(
   store: Store,
   runId: string,
@@ -60,7 +63,7 @@ export async function readJournal(
   return journal;
 }
 
-/** Returns what is wrong with the record, if anything. */
+/** Adds a record, or returns what is wrong with it. With `isPartial`, gaps in the ordinals are allowed. */
 function addRecord(journal: Journal, runId: string, data: Uint8Array, isPartial: boolean): string | undefined {
   const record = parseJson(data);
   if (!isObject(record) || record["v"] !== 1 || record["run"] !== runId) return "a record is invalid";

@@ -1,5 +1,5 @@
 /**
- * Takes over a run's journal, its subject in the `wfj` stream, and appends to it (§14).
+ * Takes over a run's journal and appends to it (§14). The journal is one subject in the `wfj` stream.
  *
  * Invariants
  * 1. Every append expects the previous one's sequence, so the first append after another host's takeover fails.
@@ -58,6 +58,7 @@ export function takeOverJournal(store: Store, takeover: Takeover): Promise<Journ
     stored.activation = { v: 1, kind: "activation", run, n: stored.high + 1, ...driver, replayedTo, at: now() };
     await write(stored.activation);
     let tail = Promise.resolve();
+    // The ordinal of the last queued record. `stored.high` is that of the last stored one.
     let expected = stored.high;
     return {
       stored,

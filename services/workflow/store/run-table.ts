@@ -17,6 +17,7 @@ const UPDATE_ATTEMPTS = 8;
 /** Pass this to `onChange` to be notified of changes to every run. */
 export const ANY_RUN = "*";
 
+/** Removing a run replaces its row with a `PrunedRow`, from which other hosts learn to drop their copy. */
 const StoredRow = z.union([RunRow, PrunedRow]);
 const isPruned = (row: object | undefined): row is z.infer<typeof PrunedRow> => row !== undefined && "pruned" in row;
 
@@ -29,7 +30,10 @@ export type RunTable = {
   readonly read: (runId: string) => Promise<RunRow | undefined>;
   /** Throws `conflict` if the run exists. */
   readonly create: (row: RunRow) => Promise<void>;
-  /** Applies the fields that `change` returns and resolves to the new row. If it returns nothing, so does this. */
+  /**
+   * Applies the fields that `change` returns and resolves to the new row. If `change` returns `undefined`, writes
+   * nothing and resolves to `undefined`. `change` may be called several times.
+   */
   readonly update: (runId: string, change: (row: RunRow) => Partial<RunRow> | undefined) => Promise<RunRow | undefined>;
   readonly remove: (runId: string) => Promise<void>;
   /** Reads other hosts' changes. Returns a watch for the next one. */
@@ -73,6 +77,7 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     create: async (row) => void (await write(row, 0)),
     update: async (runId, change) => {
       // The cached row is usually current, and the compare-and-set detects when it is not.
+      // If `change` declines the cached row, no write would detect that, so the row is read from the leader.
       let cached = rows.get(runId);
       return retryOnConflict(UPDATE_ATTEMPTS, async () => {
         const found = cached !== undefined && change(cached.value) !== undefined ? cached : await read(runId);

@@ -18,7 +18,7 @@ export type Bucket = {
   readonly read: <T>(key: string, schema: z.ZodType<T>) => Promise<Stored<T> | undefined>;
   /** Like `read`, but throws `failed-precondition` if there is no row. */
   readonly require: <T>(key: string, schema: z.ZodType<T>) => Promise<Stored<T>>;
-  /** Reads the matching rows in write order, skipping unreadable ones. */
+  /** Reads the matching rows with a revision above `after`, in write order, skipping unreadable ones. */
   readonly list: <T>(
     filter: string,
     schema: z.ZodType<T>,

@@ -19,14 +19,18 @@ const SLOWEST_POLL_MS = pollInterval(30_000);
 /** Long timers are rearmed, because they do not advance while the machine is suspended. */
 const MAX_TIMER_MS = 60_000;
 const CONCURRENT_READS = 32;
+/** How many leading subject tokens the literal filters of one shared subscription have in common, at most. */
 const SHARED_TOKENS = 4;
 
 type Stop = () => void;
 
 export type Watcher = {
-  /** Calls `onWake` once, asynchronously, unless the returned function is called first. */
+  /**
+   * Calls `onWake` once, asynchronously, when the time `wake.at` arrives or one of `wake.watches` finds a message.
+   * The returned function cancels the wait.
+   */
   readonly when: (wake: Wake, onWake: () => void) => Stop;
-  /** Resolves when the condition holds or the signal aborts. */
+  /** Like `when`, but returns a promise, which also resolves if the signal aborts. */
   readonly until: (wake: Wake, signal: AbortSignal) => Promise<void>;
 };
 
@@ -92,6 +96,7 @@ export function createWatcher(nc: NatsConnection, now: () => number): Watcher {
 
 /** Subscriptions are limited per connection, so literal subjects with the same first tokens share one. */
 function createListeners(nc: NatsConnection) {
+  // Each event is named after a filter, and tells that filter's waits to read now.
   const prompts = new EventEmitter().setMaxListeners(0);
   const subscriptions = new Map<string, { readonly subscription: Subscription; users: number }>();
   const promptAfterReconnects = async (): Promise<void> => {

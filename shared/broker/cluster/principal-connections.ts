@@ -76,6 +76,7 @@ export async function scanPrincipalConnections(
       if (name === dotForm(principal)) count += 1;
       if (connection.cid === info.client_id) isSelfSeen = true;
     }
+    // `moving` means that the list changed too much between pages to be read completely.
     if (next.kind === "moving") return INCOMPLETE_LIST;
     if (next.kind === "end") return verdict(count, isSelfSeen);
     offset = next.offset;

@@ -6,10 +6,10 @@
  *    size of the JetStream meta group. Only an operator removes or replaces a member of that group, so an unreachable
  *    server is still counted. A crashed server counts as active for 2.5 to 4 minutes (nats-server 2.14), and the list
  *    is incomplete for that long even if it restarts.
- * 2. A server without JetStream is outside the group. The list is incomplete while it replies, and after minutes of
- *    silence the others forget it. So a client must avoid such a server if others will need to verify that it
- *    disconnected (`isServerTracked`).
- * 3. With gateways the list is never complete, because servers in other clusters are not counted.
+ * 2. A server without JetStream is outside the group. While that server replies, the list counts as incomplete. After
+ *    minutes of silence the other servers forget it, and its absence goes unnoticed. So a client whose disconnection
+ *    may have to be verified must avoid such a server (`isServerTracked`).
+ * 3. With NATS gateways the list is never complete, because servers in other clusters are not counted.
  */
 import { z } from "zod";
 import { sys } from "../../protocol/base/broker-subjects.ts";

@@ -44,6 +44,7 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
     ...(random === undefined ? {} : { random }),
     ...(now === undefined ? {} : { now }),
   });
+  // Delays each reconnect until a credential is available. It is unrelated to the ledger's gates.
   const gate = createReconnectGate(options.credentialProvider, backoff);
   try {
     const nc = await connectWithRetries(options, auth, backoff, gate);

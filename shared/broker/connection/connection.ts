@@ -5,7 +5,7 @@ import type { Authenticator } from "./authenticator.ts";
 import type { Version } from "./minimum-version.ts";
 import type { CredentialProvider } from "./credential-provider.ts";
 
-/** How to retry a connection: forever (`endless`), up to `attempts` times (`bounded`), or at first only (`single`). */
+/** How long to retry: forever (`endless`), up to `attempts` times (`bounded`), or until first up (`single`). */
 export type ReconnectPolicy = {
   /** Initial backoff delay in milliseconds. Default: 100. */
   readonly baseMs?: number;
@@ -32,6 +32,7 @@ export type ConnectionStatus =
   | { readonly type: "refused"; readonly error: CotalError }
   /** The connection is still up, but renewing its credential failed. */
   | { readonly type: "unrenewed"; readonly error: CotalError; readonly waitMs: number }
+  /** A subscription is a slow consumer: `pending` messages are waiting to be read. */
   | { readonly type: "slow"; readonly subject: string; readonly pending: number }
   | { readonly type: "closed"; readonly error?: CotalError };
 

@@ -13,6 +13,7 @@ export type CredentialFailure = {
   readonly error: CotalError;
   /** True if the provider has failed permanently. */
   readonly isFinal: boolean;
+  /** Failed fetches since the last successful one. */
   readonly failures: number;
   /** Milliseconds until the next attempt, or 0 after a final failure. */
   readonly waitMs: number;
@@ -42,7 +43,10 @@ export type ReconnectGate = {
   readonly waitMs: () => number;
   /** The nats.js `reconnectToServer` hook. Records when an attempt starts; `null` lets nats.js pick the server. */
   readonly onAttempt: () => null;
-  /** Blocks attempts while `isSettled` is false, so that a rejected login reaches the provider before the next try. */
+  /**
+   * Blocks attempts until `isSettled` says that the result of every login has been handled, so that a rejection reaches
+   * the provider before the next try.
+   */
   readonly guard: (isSettled: () => boolean) => void;
 };
 

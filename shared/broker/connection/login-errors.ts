@@ -27,7 +27,7 @@ const SHORTEST_SUSPECT_BYTES = 512;
 /** Number of consecutive rejected logins that closes the connection. */
 export const denialsAllowed = ({ denials, kind }: ReconnectPolicy): number => denials ?? (kind === "endless" ? 3 : 1);
 
-/** With a provider, a rejected login is retried at least once: the credential may just have been replaced. */
+/** With a credential provider, a rejected login is retried at least once: the credential may just have changed. */
 export const MIN_PROVIDER_DENIALS = 2;
 
 export function bearerRejectedError(cause: unknown): CotalError {

@@ -22,13 +22,13 @@ export type ReconnectBackoff = {
   readonly failures: () => number;
   /** Counts an attempt and increases the delay. */
   readonly failed: () => void;
-  /** Reports that an attempt did not reach a broker on this machine. Shortens the next delay. */
+  /** Reports that the broker is on this machine and an attempt did not reach it. Shortens the next delay. */
   readonly missedLocally: () => void;
   readonly up: () => void;
   readonly down: () => void;
 };
 
-/** The number of quick retries, each under half a second, for which a local service may be unreachable. */
+/** How often an unreachable local service is retried quickly (in under half a second) before the backoff grows. */
 export const LOCAL_RETRIES = 30;
 
 const LOOPBACK_SERVER = /^(?:[a-z]+:\/\/)?(?:localhost|\[::1\]|127(?:\.\d{1,3}){3})(?::\d+)?\/?$/;
@@ -40,6 +40,7 @@ export function createReconnectBackoff(options: ReconnectBackoffOptions): Reconn
   const { baseMs = 100, capMs = 10_000, stableMs = 10_000 } = options;
   const { random = Math.random, now = () => performance.now() } = options;
   let failures = 0;
+  // The backoff's exponent. It equals `failures` unless `missedLocally` has lowered it.
   let doublings = 0;
   let localMisses = 0;
   let upSince: number | undefined;

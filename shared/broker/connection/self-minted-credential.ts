@@ -2,7 +2,8 @@
  * Credentials that a service mints for itself from its signing keys. They exist only in memory.
  *
  * Invariants
- * 1. A NATS user nkey lasts at least as long as the process. Renewals reuse it, so it needs only one ledger row.
+ * 1. A NATS user nkey lasts as long as the process, unless `recordOrDiscard` fails. Renewals reuse it, so it needs only
+ *    one ledger row.
  * 2. A renewed JWT is used only after its ledger row has been written (`renew`).
  * 3. A service that reconnects to a space reuses the same keys (`ownUsers`), so endless retries cannot fill the ledger.
  */
@@ -42,7 +43,7 @@ export type OwnCredentialOptions<Name extends BuiltProfile> = {
 /** A process's user keys by space, each generated on first use. */
 export type OwnUsers = {
   readonly of: (space: string, purpose: string) => SigningKey;
-  /** Runs `record`, which writes the users' ledger rows. If it fails, the space's keys are discarded. */
+  /** Runs `record`, which writes the users' ledger rows. A failure discards the space's keys, which may be revoked. */
   readonly recordOrDiscard: <T>(space: string, record: () => Promise<T>) => Promise<T>;
 };
 

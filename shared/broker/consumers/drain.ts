@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. Delivery is at least once: a message is acknowledged only after it was handled.
- * 2. Status messages are recognised by their subject, because a publisher can forge a status line or an empty body.
+ * 2. The broker's status messages, such as 408, are recognised by having the pull's inbox as their subject, because a
+ *    publisher can forge a status line or an empty body.
  * 3. After any failure, the durable is verified or recreated (§13.9), and consumption resumes.
  */
 import { setTimeout as sleep } from "node:timers/promises";

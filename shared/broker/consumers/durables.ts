@@ -4,8 +4,9 @@
  * Invariants
  * 1. All are pull consumers with explicit acks and unlimited redelivery, so no message is abandoned.
  * 2. Client durables have `max_batch` 1, because clients pull through a service import from the store account, which
- *    passes one reply per request. `max_expires` is 30 s, because pulls outlive their connection.
- * 3. A lifecycle receives only messages stored after its activation.
+ *    passes one reply per request. `max_expires` limits a pull to 30 s, because a pull can stay pending at the broker
+ *    after its client has disconnected.
+ * 3. A lifecycle receives only messages stored after its activation, when it became the actor's current lifecycle.
  */
 import { badRequest } from "../../protocol/base/errors.ts";
 import { dlvDurable, dmDurable, recordWriterDurable, roleDurable, spaceNames } from "../../protocol/base/names.ts";

@@ -17,7 +17,7 @@ import { type Writer, createWriter } from "../storage/write.ts";
 
 export type RetiredLifecycle = { readonly space: string; readonly principal: Principal; readonly uid: string };
 
-/** Idempotent. */
+/** Idempotent. `effect` wraps each step so that tests can simulate a crash before or after it. */
 export async function removeLifecycleResources(
   store: NatsConnection,
   cleaner: NatsConnection,

@@ -31,7 +31,10 @@ export type ScannedEntry = {
 };
 
 export type Scanner = {
-  /** Reports the last message of each subject that matches either filter, in stream order. */
+  /**
+   * Reports the last message of each subject that matches either filter, in stream order. One filter selects the
+   * wanted rows, and the other a recent write, by which the caller detects a lagging replica.
+   */
   readonly scan: (filters: readonly [string, string], onEntry: (entry: ScannedEntry) => void) => Promise<void>;
 };
 

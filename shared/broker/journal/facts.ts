@@ -49,7 +49,7 @@ export async function readFact<T>(
   return entry && parseEntry(schema, entry);
 }
 
-/** Returns `fact` itself if it was stored, and otherwise the fact that was there first. */
+/** Stores `fact` and returns that same object. If the subject already has a fact, returns the earlier one instead. */
 export async function createFact<T>(facts: FactWriter, subject: string, schema: z.ZodType<T>, fact: T): Promise<T> {
   try {
     await facts.writer.create(spaceNames(facts.space).epf, subject, Buffer.from(JSON.stringify(fact)));
@@ -87,7 +87,10 @@ export async function readStatusRow({ store, space }: FactReader, goal: GoalRef)
   return entry === undefined ? NOT_STARTED : { row: parseEntry(GoalStatusRow, entry), revision: entry.seq };
 }
 
-/** Throws `conflict` if the row has changed since `before` was read. */
+/**
+ * Applies `change`, and clears `checkpoint` and `prompt` unless it sets them. Throws `conflict` if the row has changed
+ * since `before` was read.
+ */
 export async function writeStatusRow(
   { writer, space }: FactWriter,
   goal: GoalRef,
@@ -119,6 +122,7 @@ export async function readGoalStatus(
   return { ...goalStatusOf(ref.endpoint, decision, result), attempt, ...(result ? {} : { state, checkpoint, prompt }) };
 }
 
+/** The status of a pool item. Its fencing token rises with each lease, so it serves as the attempt number. */
 async function readItemStatus(
   facts: FactReader,
   ref: SubmissionRef & PoolRef,

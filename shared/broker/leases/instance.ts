@@ -55,6 +55,7 @@ function maintainInstance(id: string, lease: HeldLease): Omit<Instance, "peers">
   const { promise: lost, resolve: lose } = deferred<CotalError>();
   const renewLoop = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
+      // `true` marks the lease as ready. `renew` throws if the broker is unreachable, which does not end the lease.
       const isHeld = await lease.renew(true).catch(() => lease.isHeld());
       if (!isHeld) return lose(leaseLostError());
       await pause(LEASE_RENEW_MS, stopping.signal);

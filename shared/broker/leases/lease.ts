@@ -138,7 +138,7 @@ export async function inspectLease(nc: NatsConnection, id: LeaseId): Promise<Lea
   return found.row ?? "unreadable";
 }
 
-/** Counts the unexpired leases of a numbered duty. Slots fill from 0, so counting stops at the first never used. */
+/** Counts the unexpired leases of a numbered duty. They are taken from `n` = 0 up, so it stops at an unused `n`. */
 export async function countHeld(nc: NatsConnection, duty: Omit<LeaseId, "n">, maxSlots: number): Promise<number> {
   const brokerNow = await brokerClock(nc, locate(duty).stream);
   let held = 0;

@@ -67,7 +67,10 @@ export async function currentMarkers(
   throw notExecuted(ErrorCode.Unavailable, "the number of member groups is being changed", "try again in a moment");
 }
 
-/** Whether the marker is valid for this number of groups. `of` is the group count that it was written under. */
+/**
+ * Whether the marker is valid for this number of groups. `of` is the group count that it was written under, and
+ * `retired` means that its group no longer exists.
+ */
 export function matchesGroupCount({ of, state }: MarkerRow, groups: number): boolean {
   return (of === undefined || of === groups) && state !== "retired";
 }

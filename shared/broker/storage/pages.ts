@@ -27,6 +27,7 @@ export type PageRequest = {
   readonly startTimeMs?: number;
   /** Last sequence to read, inclusive. */
   readonly upToSeq?: number;
+  /** The most messages to return. It is capped at `MAX_BATCH`. */
   readonly batch: number;
   /** The page ends with the message that exceeds this total size. */
   readonly maxBytes?: number;
@@ -40,6 +41,7 @@ export type Page = {
   readonly messages: readonly PageEntry[];
   /** True if there were no more messages at the time of the read. */
   readonly done: boolean;
+  /** The `fromSeq` of the next page. Absent if `done`. */
   readonly nextSeq?: number;
 };
 
@@ -83,6 +85,7 @@ export async function directCount(
   const body = { next_by_subj: filter, batch: 1, start_time: new Date(sinceMs).toISOString() };
   try {
     nc.publish(jsApi.directGet(stream), JSON.stringify(body), { reply: subscription.getSubject() });
+    // The broker sends at most one message, then a status with the number of matches that remain.
     let received = 0;
     for await (const message of subscription) {
       const headers = headersOf(message);

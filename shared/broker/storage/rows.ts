@@ -2,8 +2,8 @@
  * Pages through a bucket's rows in write order.
  *
  * Buckets keep one value per key, so a scan by sequence visits every key. A row updated during the scan appears again
- * later with its new value, and readers should keep the last one. `multi_last` is unsuitable because it fails with
- * status 413 above 1,024 keys.
+ * later with its new value, and readers should keep the last one. A direct get with `multi_last` is unsuitable
+ * because it fails with status 413 above 1,024 keys.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { kvKey, kvKeyOf } from "../../protocol/base/broker-subjects.ts";

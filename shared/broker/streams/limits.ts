@@ -8,7 +8,7 @@
  * 3. Only these two fields change. A stream update replaces the whole configuration unconditionally, so it is read just
  *    before and verified afterwards. If a concurrent update replaced ours, `conflict` is thrown.
  * 4. Lowering a limit removes messages immediately. nats-server 2.14.0 skips that if the count was unlimited, so
- *    `HUGE_COUNT` is set first.
+ *    the count is first set to `HUGE_COUNT`, and then lowered.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { jsApi } from "../../protocol/base/broker-subjects.ts";

@@ -216,7 +216,7 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   acl: { allow_direct: true },
   // Durable channel memberships, which tell fan-out who gets a copy of a post.
   members: { allow_direct: true },
-  // Which service process performs each task, and the latest rollback reports.
+  // Which service process performs each task, and reports of streams that lost their newest messages (rollbacks).
   leases: { allow_direct: true },
 };
 

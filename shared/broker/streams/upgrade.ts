@@ -1,5 +1,6 @@
 /**
- * Upgrades streams created by an earlier version, in place. `ensure.ts` detects the drift.
+ * Upgrades streams created by an earlier version, in place. `ensure.ts` detects the drift: the differences between a
+ * stream's actual and required configuration.
  *
  * Invariants
  * 1. Only the flags that `upgradeFlagsOf` lists change, from off to on. That touches no messages and cannot be undone.

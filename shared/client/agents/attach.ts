@@ -34,6 +34,7 @@ type State = {
   resize?: ViewerFrame | undefined;
 };
 
+/** How long transient failures are retried on the first attach, and by default after an interruption. */
 const FIRST_ATTEMPTS_MS = 5000;
 const RECONNECT_MS = 60_000;
 const INTERRUPTIONS: readonly DetachReason[] = ["disconnected", "expired", "manager-restart"];
@@ -89,6 +90,7 @@ function openWithRetries(
 
 async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promise<Opened> {
   signal.throwIfAborted();
+  // Each attach session has its own broker connection, which logs in with this new key.
   const key = newKey("user");
   const { data } = await session
     .call(EndpointName.Manager, "attach", { agent: ref, userKey: key.publicKey })
@@ -111,11 +113,12 @@ async function open(session: Viewer, ref: AgentRef, signal: AbortSignal): Promis
   if (signal.aborted) stream.end("closed");
   signal.addEventListener("abort", () => stream.end("closed"), { signal: stream.signal });
   await stream.untilCapacity(1);
+  // The manager sends no output until it receives `ready`.
   stream.send({ k: "ready" });
   return { agent, stream };
 }
 
-/** Rewords a permission error, because the broker's own names only a subject. */
+/** Rewords a permission error, because the broker's message names only the denied subject. */
 function explainDenial(cause: unknown): never {
   if (toCotalError(cause).code !== ErrorCode.PermissionDenied) throw cause;
   throw new CotalError(

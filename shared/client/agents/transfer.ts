@@ -36,13 +36,17 @@ export type TransferOptions = Pick<SessionOptions, "tls"> & {
   readonly entries: readonly LogEntry[];
 };
 
+/** `instanceId` is the receiving manager, and `hex` the SHA-256 digest of `bytes`. */
 export type Upload = shape.TransferRef & { readonly space: string; readonly bytes: Buffer };
 
 const BACKOFF = { baseMs: 100, capMs: 4000, jitter: 0.5 };
 const MAX_RETRIES = 8;
 const RETRIED: readonly ErrorCode[] = [ErrorCode.Conflict, ErrorCode.Unavailable, ErrorCode.DeadlineExceeded];
 
-/** Returns the value for the `resume` of a spawn on that manager. Requires the capability `admin`. */
+/**
+ * Uploads a transcript to the manager `options.to`, and returns the value to pass as `resume` when spawning an agent
+ * there. Requires the capability `admin`.
+ */
 export async function transferTranscript(
   session: Pick<Session, "call" | "me">,
   options: TransferOptions,

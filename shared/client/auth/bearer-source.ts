@@ -50,8 +50,11 @@ const FAST_RETRIES = 3;
 /** Minimum time between renewals, even for very short-lived bearers. */
 const MIN_RENEW_MS = 5000;
 const BACKOFF = { baseMs: 1000, capMs: 30_000, jitter: 0.5 };
+/** For a space on this machine whose auth service is unavailable, and so is probably being restarted. */
 const QUICK_BACKOFF = { baseMs: 400, capMs: 400, jitter: 0.5 };
+/** The shortest delay of one of the `FAST_RETRIES`. */
 const MIN_WAIT_MS = 1000;
+/** Bounds on the timeout of one request to the exchange. */
 const MAX_ATTEMPT_MS = 10_000;
 const MIN_ATTEMPT_MS = 1000;
 /** Uptime after which the count of broker rejections is reset. */
@@ -200,7 +203,7 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable) {
       const slowRetries = failures - 1 - LOCAL_RETRIES;
       waitMs = slowRetries < 0 ? backoffDelay(QUICK_BACKOFF, 0, random) : backoff(slowRetries);
-      // The broker rejected the bearer probably because the auth service is down, so reset the count.
+      // The broker rejected the bearer probably because the auth service is down, so that rejection does not count.
       brokerRejections = 0;
     } else if (remainingMs > 0 && failures <= FAST_RETRIES) {
       waitMs = Math.max(MIN_WAIT_MS, Math.min(waitMs, remainingMs / 3));

@@ -10,7 +10,7 @@
  *
  * Invariants
  * 1. The secret stays in a closure. It never appears in a property, message or error.
- * 2. An unanswered open request is retried with the same hash, which yields the same session.
+ * 2. An unanswered open request is retried with the same hash of the secret, which yields the same session.
  * 3. A response for a different actor or lifecycle is an error.
  */
 import { createHash, randomBytes } from "node:crypto";
@@ -111,6 +111,7 @@ function omitUndefined<T extends object>(fields: T): Partial<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Partial<T>;
 }
 
+/** `date` is the auth service's time when it responded (an upper bound), in epoch milliseconds. */
 type RouteResult<T> = { readonly answer: T; readonly date: number };
 
 async function callRoute<Schema extends z.ZodType>(

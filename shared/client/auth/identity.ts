@@ -90,6 +90,7 @@ export type IdentityOptions<C extends SessionCredentials = SessionCredentials> =
   readonly role?: string;
 };
 
+/** `auth` covers both static spaces and spaces with sign-in. */
 export type Mode = "open" | "auth";
 
 export type Identity = {
@@ -149,6 +150,7 @@ export function identityConnectOptions(
 function fromCredential(options: IdentityOptions, source: Extract<Credentials, { kind: "static" }>): Identity {
   let parsed: Credential | undefined;
   const read = (): Credential => ("file" in source ? readCredsFile(source.file) : (parsed ??= parseCreds(source.text)));
+  // `view` is the identity and permissions that the credential states. It is not a view in the sense of `asks`.
   const { view } = read();
   if (options.space !== undefined && spaceToken(options.space) !== view.space) {
     throw identityMismatchError(
@@ -177,7 +179,10 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
   };
 }
 
-/** nats.js requests the JWT and then the signature. Both must come from the same read of the file. */
+/**
+ * nats.js requests the JWT and then the signature. Both must come from the same read of the file. `connId` combines the
+ * original credential's lifecycle UID and inbox nonce.
+ */
 function reloadingAuthenticator(read: () => Credential, connId: string, id: string): Authenticator {
   let current: Credential | undefined;
   return {

@@ -70,8 +70,9 @@ export type Channels = {
   readonly join: (channel: string, options?: JoinOptions) => Promise<Joined>;
   readonly leave: (channel: string) => Promise<boolean>;
   readonly joined: () => readonly Omit<Joined, "replayed">[];
+  /** Call when the connection drops. */
   readonly down: () => void;
-  /** Replays posts that durable channels received during the disconnect. */
+  /** Call on reconnect. Replays the missed posts of durable channels that were joined without a membership. */
   readonly up: () => void;
   readonly stop: () => void;
 };
@@ -361,6 +362,7 @@ export function createChannels(options: ChannelsOptions): Channels {
   };
 }
 
+/** The `frontier` read also returns the channel's settings. A failure is returned instead of thrown. */
 async function readSettings(reads: Reads, channel: string): Promise<Settings | CotalError> {
   try {
     return await reads.frontier(channel);

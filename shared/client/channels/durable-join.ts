@@ -4,7 +4,8 @@
  *
  * Invariants
  * 1. If the channel is left during the request, the new membership is ended too.
- * 2. A `shortfall` event reports each new reason for failure, and `joined-durable` reports recovery.
+ * 2. While the request fails, posts arrive only live. A `shortfall` event reports each new reason for that, and
+ *    `joined-durable` reports recovery.
  * 3. Permanent failures are not retried.
  */
 import { backoffDelay } from "../../async/backoff.ts";

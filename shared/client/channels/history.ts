@@ -57,7 +57,7 @@ export async function* readHistory(
   }
 }
 
-/** Returns the last `count` messages, oldest first. */
+/** Returns the last `count` messages, oldest first. With `endSeq`, only those up to that sequence count. */
 export async function readLastMessages(
   reads: Reads,
   events: Events,

@@ -1,7 +1,8 @@
 /**
  * Lists a channel's subscribers (§8) and the actors that a mention there can reach (§4).
  *
- * Only observers, admins and deployers may read these lists. They can be out of date and do not guarantee delivery.
+ * Only the `observer`, `admin` and `deployer` profiles may read these lists. The lists can be out of date and do not
+ * guarantee delivery.
  */
 import type { z } from "zod";
 import { DeliveryCommand } from "../../grants/commands.ts";

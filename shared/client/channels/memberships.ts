@@ -47,7 +47,10 @@ export function createMemberships(call: Call, deadlineMs: number): Memberships {
   };
 }
 
-/** Whether a join needs a membership (§7). A pattern like `team.>` always does, as it may include durable channels. */
+/**
+ * Whether a join needs a membership (§7). A pattern like `team.>` always does, as it may include durable channels.
+ * `effective` is the channel's class after the space's defaults are applied.
+ */
 export function needsMembership(channel: string, effective: DeliveryClass | "unknown"): boolean {
   return isConcrete(channel) ? effective === "durable" : isFamily(channel);
 }

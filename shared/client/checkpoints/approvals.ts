@@ -75,7 +75,7 @@ export function approvalsOf({ call }: { readonly call: Call }): Approvals {
   return { list, get, approve: answer, deny: (ref, response) => answer(ref, { ...response, deny: true }) };
 }
 
-/** Rewords a permission error, because the broker's own names only a subject. */
+/** Rewords a permission error, because the broker's message names only a subject. */
 function explainDenial(thrown: unknown): never {
   if (toCotalError(thrown).code !== ErrorCode.PermissionDenied) throw thrown;
   throw notExecuted(

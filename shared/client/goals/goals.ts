@@ -20,7 +20,7 @@ export type GoalsOptions = {
   readonly nc: NatsConnection;
   readonly transport: RequestTransport;
   readonly caller: Caller;
-  /** Display name in `from`. */
+  /** The caller's display name, sent in the `from` field of each submission. */
   readonly name: string;
   /** Finds a command's contract and checks the arguments. By default only untargeted built-in actions are known. */
   readonly resolve?: (
@@ -58,6 +58,7 @@ export function createGoals({ nc, transport, caller, name, resolve = builtinActi
       const contract = await resolve(endpoint, command, args, deadlineMs);
       const submission = encodeSubmission(deps, endpoint, contract, args, { ...options, deadlineMs });
       await sendSubmission(deps, submission, deadline);
+      // A generated id is always a new goal. An id that the caller chose may name an existing one.
       return openGoal(deps, endpoint, submission.id, options.id === undefined);
     },
     list: async function* (filter = {}) {

@@ -54,7 +54,10 @@ export function goalFailure({
   return replyError({ v: ENVELOPE_VERSION, id, ok: false, error: { ...cause, outcome, details } });
 }
 
-/** `isNew` means that the goal was just created, so its result will probably arrive as a notice. */
+/**
+ * `isNew` means that the goal was just created. The provisioner will then probably push its result as a notice
+ * (`notices.ts`), so the first poll is delayed.
+ */
 export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = false): Goal {
   const { nc, transport } = deps;
   const read = async (eventsAfter?: number): Promise<GoalAnswer & { status: GoalStatus }> => {

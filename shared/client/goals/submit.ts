@@ -49,11 +49,13 @@ export function encodeSubmission(
   options: SubmitOptions,
 ): Submission {
   const { id = randomUUID(), deadlineMs, traceparent } = options;
+  // `admissionCeiling` is the command's limit on the size of a submission.
   const { inputDigest, outputDigest, admissionCeiling: ceiling = DEFAULT_CEILING } = command;
   const label = `${endpoint} ${command.name}`;
   if (command.class !== DeliveryClass.Journal) {
     throw notExecuted(ErrorCode.ClassMismatch, `${label} is not an action`, "call it instead, as with cotal call");
   }
+  // The target is encoded twice: `block` goes in the subject, and `body` in the envelope.
   const { block, body: target } = encodeTarget(command, options.target);
   // `epj` selects the subjects of the submissions stream.
   const address = {

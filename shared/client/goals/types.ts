@@ -12,6 +12,7 @@ export type SubmitOptions = {
   readonly id?: string | undefined;
   /** How long to wait for acceptance, in milliseconds. It does not limit the work. Default: 15,000. */
   readonly deadlineMs?: number | undefined;
+  /** The actor that the command applies to, if it takes one. */
   readonly target?: CallTarget | undefined;
   readonly traceparent?: string;
   /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
@@ -39,13 +40,19 @@ export type Goal = {
   readonly result: (options?: WaitOptions) => Promise<unknown>;
   /** Waits for the goal to finish and returns its final status, whatever that is. */
   readonly outcome: (options?: WaitOptions) => Promise<GoalStatus>;
-  /** Reads the current status. Throws `not-found` if the goal has no decision. */
+  /** Reads the current status. Throws `not-found` if no acceptance or rejection of the goal is stored. */
   readonly status: () => Promise<GoalStatus>;
-  /** Yields progress events from the start, or after the sequence `after`, and ends when the goal finishes. */
+  /**
+   * Yields progress events from the start, or after the sequence `after`, and ends when the goal finishes. `onStatus`
+   * receives the goal's status each time that all stored events have been read.
+   */
   readonly events: (
     options?: WaitOptions & { readonly after?: number; readonly onStatus?: (status: GoalStatus) => void },
   ) => AsyncGenerator<GoalEvent, void>;
-  /** Asks the action to stop. Throws `failed-precondition` if the goal has already finished. */
+  /**
+   * Asks the action to stop. The mode `graceful` waits for its handler, and `terminate` ends the goal at once. Throws
+   * `failed-precondition` if the goal has already finished.
+   */
   readonly cancel: (options?: { readonly mode?: CancelMode }) => Promise<GoalStatus>;
   /** Answers the checkpoint that the goal is waiting at. A second answer to it fails with `conflict`. */
   readonly resume: (answer?: GoalResumption) => Promise<void>;

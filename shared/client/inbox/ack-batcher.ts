@@ -20,6 +20,7 @@ export type PullRequest = {
 export type AckBatcher = {
   /** Queues an ack of any type (§8). */
   readonly publish: (subject: string, body: string) => void;
+  /** Queues a pull request, whose message the broker delivers to the subject `reply`. */
   readonly pull: (reply: string) => void;
   readonly flush: () => void;
 };

@@ -33,7 +33,7 @@ export type Backstop = {
   readonly read: (message: Msg) => ReadResult;
   /** Queues a copy, or returns false for a duplicate or a post from `hidden`. `hold` is the copy's ack handle. */
   readonly receive: (delivery: Delivery, hold: Hold, message: Msg, ack: AckInfo) => boolean;
-  /** Like `receive`, for a copy from a page. `seq` is the sequence of the original post. */
+  /** Like `receive`, for a copy read in a page instead of from the consumer. `seq` is the original post's sequence. */
   readonly present: (delivery: Delivery, hold: AckHandle, seq: number) => boolean;
 };
 

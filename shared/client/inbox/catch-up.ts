@@ -27,6 +27,7 @@ import type { Backstop } from "./backstop.ts";
 
 export type CatchUpOptions = {
   readonly call: Call;
+  /** Passes a copy to the application. */
   readonly present: Backstop["present"];
   /** Whether no pull is outstanding and no pulled copy is unsettled. */
   readonly isIdle: () => boolean;
@@ -46,7 +47,10 @@ export type CatchUp = {
   readonly stop: () => Promise<void>;
 };
 
-/** The application counts as quick if this many copies are pulled within `SLOW_MS`. It exceeds `limits.held`. */
+/**
+ * The application counts as quick if this many copies are pulled within `SLOW_MS`. The number exceeds the limit on
+ * unhandled copies (`limits.held`), so it is reached only if the application handles some.
+ */
 const SAMPLE_COPIES = 400;
 const SLOW_MS = 2000;
 const RETRY_MS = 5000;
@@ -109,6 +113,7 @@ async function readPages(options: CatchUpOptions, from: number, isStopped: () =>
     if (count < page.length) break;
     page = next;
   }
+  // Each request also acknowledges up to `handled`. This one fetches nothing and only acknowledges.
   if (handled !== undefined) await request(0);
 }
 

@@ -37,7 +37,7 @@ export type InboxConsumersOptions = {
   readonly events: Events;
   readonly seen: Seen;
   readonly inFlight: InFlightMessages;
-  /** The `owner.actor` whose channel posts are skipped. */
+  /** The `owner.actor` whose channel posts are skipped: this session's own, unless it has set `ownPosts`. */
   readonly hidden: string | undefined;
   readonly mailbox: Mailbox<InboxItem>;
   readonly isUp: () => boolean;
@@ -56,6 +56,7 @@ export type InboxConsumers = {
   readonly listenInBackground: (options: ListenOptions | undefined) => void;
   readonly pauseRole: () => Promise<void>;
   readonly state: (rail: DurableRail) => PullState | "closed";
+  /** The number of messages received and not yet acknowledged, over all three consumers. */
   readonly held: () => number;
   readonly reconnected: () => void;
   readonly disconnected: () => void;
@@ -109,7 +110,8 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
         if (rail === "dm") return notices.verify(item, enqueue);
         if (!isRoleQueue) return enqueue(item);
         if (taker === undefined) {
-          // An open space needs no claim. This gate only skips queued requests that `pauseRole` has since NAKed.
+          // An open space needs no take. The "gate", a check that the mailbox runs before it shows a request, only
+          // skips those that `pauseRole` has since NAKed.
           const isGone = (): boolean => hold.settled();
           return mailbox.pushGated({ isGone, open: async () => (isGone() ? "gone" : "show") }, item);
         }

@@ -39,7 +39,7 @@ export type DmReaderOptions = {
   readonly servers: readonly string[];
   /** Must be a loopback listener; no other listener issues this view. */
   readonly exchange: ExchangeAt;
-  /** Returns an ID token for the DM reader audience, bound to this actor's current lifecycle (§10). */
+  /** Returns an ID token whose `aud` is the DM reader's, bound to this actor's current lifecycle (§10). */
   readonly idToken: () => Promise<string>;
   readonly space: string;
   readonly actor: string;
@@ -58,7 +58,7 @@ export type DmReader = {
   readonly expiresAt: number;
   /** Iterates over messages. Requesting the next one acknowledges the previous one. */
   readonly inbox: () => Inbox;
-  /** Whether the durable responds. `missing` does not mean empty. */
+  /** Whether the inbox's JetStream consumer responds. While it is `missing`, messages may still be waiting. */
   readonly state: () => PullState;
   /** Resolves with the error that ended the reader, such as `expired`, or with `undefined` after `close`. */
   readonly closed: Promise<CotalError | undefined>;

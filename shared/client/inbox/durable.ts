@@ -1,5 +1,5 @@
 /**
- * Reads one of the session's durables: direct messages, the role queue or the backstop (§8).
+ * Reads one of the session's durable consumers: direct messages, the role queue or stored copies of posts (§8).
  *
  * Invariants
  * 1. An invalid message is terminated with a reason and counted. The application never sees it (§4).
@@ -39,9 +39,11 @@ export type DurableOptions = {
   /** Deliveries that do not match are terminated. */
   readonly expected: { readonly space: string; readonly kind: DeliveryKind; readonly target?: string };
   readonly capacity: number;
+  /** Maximum number of pulls in flight. Each asks for one message and expires after `expiresMs`. */
   readonly maxOutstanding: number;
   readonly expiresMs: number;
   readonly ackWaitMs: number;
+  /** The keys of handled messages, by which duplicates are recognised. */
   readonly seen: Seen;
   readonly events: Events;
   readonly isUp: () => boolean;
@@ -106,6 +108,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
   });
 
+  // Reads a large backlog of copies in pages from the delivery service. Pulls pause meanwhile.
   const catchUp =
     options.copies &&
     createCatchUp({
@@ -116,7 +119,10 @@ export function createDurableReader(options: DurableOptions): DurableReader {
       now: options.now,
     });
 
-  /** Handles one pulled message. If it was not needed, may return how many more are waiting, so that pulling slows. */
+  /**
+   * Handles one pulled message. If it is discarded, as when it was already handled, may return how many more are
+   * waiting, so that pulling slows.
+   */
   const receive = (message: Msg): number | undefined => {
     const reply = message.reply === undefined ? undefined : shortAckSubject(message.reply);
     const ack = parseAck(reply);

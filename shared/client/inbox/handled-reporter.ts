@@ -1,19 +1,24 @@
 /**
  * Tells the delivery service which posts this session has handled live, so that it can skip their copies.
  *
- * Reports are neither confirmed nor repeated. If one is lost, late or full, the copies are stored and acknowledged.
+ * Reports are neither confirmed nor repeated. If one is lost, late or full, the service stores the copies as usual, and
+ * the session acknowledges them when they arrive.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { MAX_REPORT_CHARACTERS, REPORT_INTERVAL_MS } from "../../protocol/chat/handled.ts";
 import type { DenialWatch } from "../session/denials.ts";
 
 export type HandledReporter = {
+  /** Adds a post, by its `messageKey`, to the pending report. */
   readonly add: (key: string) => void;
   /** Sends the pending report now. */
   readonly flush: () => void;
 };
 
-/** The first report after a quiet time is sent early, so that the service notices a burst before it has copied it. */
+/**
+ * After an idle period, the first report waits only this long instead of `REPORT_INTERVAL_MS`, so that it reaches the
+ * service before a burst of posts has been copied.
+ */
 const MIN_WAIT_MS = 300;
 
 export function createHandledReporter(nc: NatsConnection, subject: string, denials: DenialWatch): HandledReporter {

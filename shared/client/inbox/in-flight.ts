@@ -27,7 +27,7 @@ export type InFlightMessages = {
   readonly skip: (key: string) => void;
 };
 
-/** `report` is called for a post that was handled before its durable copy arrived. */
+/** `report` is called for a post that was handled before its durable copy arrived, to add it to the handled report. */
 export function createInFlightMessages(seen: Seen, report: Tracking["report"] = () => undefined): InFlightMessages {
   const byKey = new TransientMap<string, InFlightMessage>();
   return {

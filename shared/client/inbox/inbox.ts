@@ -83,6 +83,7 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
         // The item may not have been handled. This does nothing if the reader acknowledged it.
         if (autoAck) current?.nak(0);
         current = undefined;
+        // Ends a pending `mailbox.next()`.
         mailbox.release();
         return Promise.resolve(finish());
       },

@@ -18,7 +18,9 @@ type ItemBase = {
   /** The send time according to the sender, in epoch milliseconds. */
   readonly ts: number;
   readonly mentions: readonly string[];
+  /** The id of the message that this one answers. */
   readonly replyTo?: string;
+  /** An id that groups related messages into a conversation. */
   readonly contextId?: string;
   /** True if replayed from history. Such an item should not wake an agent (§7). */
   readonly historical: boolean;
@@ -44,6 +46,7 @@ export type DmItem = ItemBase & {
    */
   readonly notice?: Notice;
 };
+/** A role request. */
 export type AskItem = ItemBase & { readonly kind: "ask"; readonly role: string };
 export type InboxItem = ChatItem | DmItem | AskItem;
 

@@ -59,7 +59,7 @@ type Gated<Entry> = Slot<Entry> & { readonly gate: EntryGate; isDeferred: boolea
 
 export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<Entry> {
   const lanes = [createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>()] as const;
-  /** Role requests, in arrival order and outside the lanes. `limits.roleHeld` keeps this list short. */
+  /** Role requests, in arrival order and outside the lanes. The session's `limits.roleHeld` keeps this list short. */
   let gated: Gated<Entry>[] = [];
   let beingClaimed: Gated<Entry> | undefined;
   const capacityWaiters = new Set<() => void>();

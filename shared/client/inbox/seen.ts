@@ -10,7 +10,10 @@ export type Seen = {
   readonly forget: (key: string) => void;
 };
 
-/** Uses two generations instead of an LRU list, which measured four times slower. */
+/**
+ * Keys go into a young set. When it is full, it replaces the old set, whose keys are forgotten. A hit in the old set
+ * copies the key to the young one. An LRU list measured four times slower.
+ */
 export function createSeen(generationSize = GENERATION_SIZE): Seen {
   let young = new FingerprintSet();
   let old = new FingerprintSet();

@@ -37,6 +37,7 @@ export type Hold = {
   forget(): void;
 };
 
+/** One delivery of a held message. */
 export type HeldCopy = {
   readonly seq: number;
   readonly count: number;

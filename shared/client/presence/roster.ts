@@ -111,7 +111,7 @@ export type RosterWatchOptions = {
   readonly now: () => number;
 };
 
-/** A watch with connection hooks for its session. */
+/** A watch as its session sees it. The session calls `down` when it disconnects and `up` when it reconnects. */
 export type OwnedWatch = RosterWatch & { readonly down: () => void; readonly up: () => void };
 
 const TICK_MS = 1000;
@@ -159,6 +159,7 @@ export function watchRoster(options: RosterWatchOptions): OwnedWatch {
     }
     const key = kvKeyOf(presence, message.subject);
     if (key === undefined) return;
+    // The presence record was deleted or purged.
     if (headers?.get(Header.KvOperation)) {
       const gone = entries.get(key);
       return gone === undefined ? undefined : markOffline(gone);

@@ -2,7 +2,8 @@
  * Builds and validates outgoing messages (§5).
  *
  * Invariants
- * 1. A message has exactly one routing field, the session's principal as sender, and a new unguessable id.
+ * 1. A message has exactly one routing field: `channel` for a post (`chat`), `to` for a direct message (`dm`) or
+ *    `toService` for a role request (`ask`). Its sender is the session's principal, and its id is new and unguessable.
  * 2. Wildcard channels and reserved subjects are rejected. Role names are used as given (§3).
  */
 import type { Destination } from "../../protocol/api/recipients-shapes.ts";

@@ -44,7 +44,10 @@ const NO_INBOX = {
   },
 } as const;
 
-/** Tries `who` as `owner.actor`, as the name and then display name of the owner's actors, then as a peer's name. */
+/**
+ * Tries `who` as `owner.actor`, then as the actor name and the display name of one of the sender's own actors, and
+ * last as a display name in the roster.
+ */
 export async function resolveName(deps: ResolveDeps, who: string): Promise<Principal> {
   const address = parseDotForm(who);
   if (address !== undefined && isOwnerToken(address.owner)) return address;

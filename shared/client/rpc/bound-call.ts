@@ -9,8 +9,8 @@ import type { RequestTransport, TransportResponse } from "./transport.ts";
 import type { TransportRequest } from "./request.ts";
 
 /**
- * The bound instance counts as gone once any one other instance has refused this often. If it were running, the chance
- * of that would be about 2^-24.
+ * The bound instance counts as gone once any one other instance has refused this often. If both were running, each
+ * would be equally likely to be picked, so the chance of that would be about 2^-24.
  */
 const MAX_REFUSALS = 24;
 

@@ -56,7 +56,7 @@ export function closedAfterSend(label: string): CotalError {
   });
 }
 
-/** For a no-responders status in the caller's own inbox. A service cannot forge one there, so nothing ran. */
+/** For a no-responders status on the caller's NATS reply inbox. A service cannot forge one there, so nothing ran. */
 export function noRespondersError(endpoint: string, label: string): CotalError {
   return new CotalError(ErrorCode.Unavailable, `no service is handling ${label} in this space`, {
     outcome: outcomeOf({ seen: "no-responders", onSentinel: true }),

@@ -43,8 +43,8 @@ export function createCallSubjects(
 }
 
 /**
- * Returns the cache key. Targeted calls are too varied to cache. Valid subject tokens contain no spaces, so keys are
- * unambiguous.
+ * Returns the cache key, or `undefined` for a call that has a target (too varied to cache) or a field that is not a
+ * string. Valid subject tokens contain no spaces, so keys are unambiguous.
  */
 function keyOf(address: CallAddress): string | undefined {
   const { route, endpoint, command, target } = address;

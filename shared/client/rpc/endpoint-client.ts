@@ -277,7 +277,7 @@ function suggestsStaleCache(thrown: unknown, { bind }: CommandOptions, wasCached
   return bind === "described" && thrown.details.some(({ kind }) => kind === DetailKind.BindRefused);
 }
 
-/** Throws if, since the last attempt, the command moved to another group or changed between read and write. */
+/** Throws if, since the last attempt, the command moved to another cluster or changed between read and write. */
 function assertSameCommand(before: VerifiedCommand | undefined, now: VerifiedCommand, label: string): void {
   if (before === undefined || before === now) return;
   if (before.command.cluster === now.command.cluster && before.command.effect === now.command.effect) return;

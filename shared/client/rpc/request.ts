@@ -23,6 +23,7 @@ export type TransportRequest = {
   /** Restricts the request to one instance at one epoch. */
   readonly bind?: Bind;
   readonly traceparent?: string;
+  /** Authorization data, such as a handle. */
   readonly auth?: string;
   /** Replaces the generated request id. */
   readonly id?: string;
@@ -38,7 +39,10 @@ export function checkDeadline(deadlineMs: number): void {
 
 type Head = { readonly id: string; readonly replyExpected: boolean; readonly deadlineMs: number | undefined };
 
-/** Throws `bad-request` if the request cannot be serialised or exceeds the broker's `max_payload`. */
+/**
+ * Throws `bad-request` if the request cannot be serialised or exceeds the broker's `max_payload`. `label` names the
+ * request in those errors.
+ */
 export function encodeRequest(
   { nc, caller, name }: Sender,
   request: TransportRequest,

@@ -9,7 +9,7 @@
  * 2. Services derive the reply subject from the request subject. The NATS reply-to is a separate subject in the
  *    caller's inbox, where services cannot publish, so a "no responders" status there must come from the broker.
  * 3. The responder is identified by the reply subject. A reply from an older epoch than one already seen is rejected as
- *    stale, with its outcome preserved.
+ *    stale. The error's `outcome` still says whether the command ran.
  * 4. Requests beyond `maxPending` are rejected before they are sent.
  * 5. Nothing is retried here.
  */
@@ -46,7 +46,7 @@ export type TransportOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
   readonly caller: Caller;
-  /** Display name in `from`. */
+  /** The caller's display name, sent in each request's `from` field. */
   readonly name: string;
   readonly inboxPrefix: string;
   readonly denials: DenialWatch;
@@ -74,7 +74,7 @@ export type RequestTransport = {
   readonly ask: (request: TransportRequest, deadlineMs: number) => Promise<TransportResponse>;
   /** Publishes without expecting a reply. Flushes, so that a broker rejection is reported. */
   readonly cast: (request: TransportRequest, deadlineMs: number, onNoResponders?: () => void) => Promise<void>;
-  /** Publishes and passes on every reply until `stop` is called. */
+  /** Publishes and passes on every reply until `stop` is called. Validate replies with `readAnswer` and `awaited`. */
   readonly gather: (
     request: TransportRequest,
     deadlineMs: number,
@@ -115,6 +115,7 @@ export function createTransport(options: TransportOptions): RequestTransport {
         pending.get(message.subject.slice(noRespondersPrefix.length))?.handlers.onNoResponders();
       },
     });
+    // A denial is a permission violation reported by the broker. Returning true marks it as handled.
     denials.claim(({ operation, subject }) => {
       const denied = pending.get(subject.slice(subject.lastIndexOf(".") + 1));
       if (denied === undefined) return false;

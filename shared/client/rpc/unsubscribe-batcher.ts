@@ -5,7 +5,7 @@
  * request, so that they do not delay it, or after a short timeout.
  *
  * Invariants
- * 1. The caller ignores messages on a subscription once it has been added.
+ * 1. A subscription stays open for a short time after `add`. The caller ignores any messages that still arrive on it.
  * 2. Every request flushes the batch, so reply subscriptions exceed the limit on pending requests by at most one.
  * 3. The timer does not keep the process alive.
  */

@@ -65,7 +65,10 @@ export function runsOf(session: { readonly call: Call }): Runs {
   return runs;
 }
 
-/** Reads every page of a timeline. `position` is the first page's, so a change made while paging is reported again. */
+/**
+ * Reads every page of a run's steps. Pass the returned `position` as `changedAfter` to read later changes. It is the
+ * first page's position, so a change made while paging is reported again.
+ */
 export async function readAllSteps(
   runs: Runs,
   runId: string,

@@ -12,7 +12,7 @@ import type { TakeCause } from "../tasks/take-causes.ts";
 import type { CotalError } from "../../protocol/base/errors.ts";
 import type { RejectReason } from "../../protocol/chat/message.ts";
 
-/** The paths on which deliveries reach a session. */
+/** The paths on which deliveries reach a session. `durable` carries the stored copies of posts. */
 export const Rail = {
   Chat: "chat",
   Dm: "dm",
@@ -61,7 +61,9 @@ export type SessionEvent =
   /** A channel that was joined live-only now also stores messages while this actor is offline (§7). */
   | { readonly type: "joined-durable"; readonly channel: string }
   | { readonly type: "replay-failed"; readonly channel: string; readonly error: CotalError }
+  /** A handler threw while processing the message `id`, which was not acknowledged. */
   | { readonly type: "handler-failed"; readonly id: string; readonly error: CotalError }
+  /** A presence update could not be stored. Only the first of consecutive failures is reported. */
   | { readonly type: "presence-unwritten"; readonly error: CotalError }
   | { readonly type: "closed"; readonly error?: CotalError };
 
@@ -79,6 +81,7 @@ export type SessionStats = {
   readonly held: number;
   readonly acked: number;
   readonly redelivered: number;
+  /** JetStream pull requests that got no response while the connection was up. */
   readonly pullsLost: number;
 };
 

@@ -10,6 +10,7 @@ import type { Identity } from "../auth/identity.ts";
 
 /** Creates the DM consumer, starting at the next message. Later sessions with the same uid reuse it. */
 export async function ensureOpenInbox(nc: NatsConnection, { space, principal, uid }: Identity): Promise<void> {
+  // The start sequence 1 is a placeholder, which `exists` ignores.
   const alreadyExists = await exists(nc, dmConsumer(space, principal, uid, 1));
   if (alreadyExists) return;
   const { lastSeq } = await streamState(nc, spaceNames(space).dm);

@@ -81,6 +81,7 @@ export async function connect(options: SessionOptions): Promise<Session> {
   try {
     const built = buildSession({ connection, identity, limits, events, options, random, channels: target.channels });
     handleStatus = built.handleStatus;
+    // For features that open a second connection to the same broker.
     rememberBroker(built.session, { servers: target.servers, ...(target.tls && { tls: target.tls }) });
     return built.session;
   } catch (thrown) {
@@ -109,6 +110,7 @@ function buildSession(deps: SessionDeps): {
   // Keep credentials out of the public `me` object.
   const { authenticator: _, credentialProvider: __, connectionName: ___, ...me } = identity;
   const clock = (): number => performance.now();
+  // Matches the broker's asynchronous permission violations to the operations that caused them.
   const denials = watchDenials(nc);
   const publisher = createPublisher({
     nc,
@@ -248,6 +250,7 @@ function buildSession(deps: SessionDeps): {
       return mustWait ? { ...sent, waitsFor: "delivery" } : sent;
     },
     audience: audiences.lookUp,
+    // `asked` tracks the role requests that this actor sent. `proof` reports a sent message's delivery status.
     asked: createSentRequests(call, identity.mode, limits.readTimeoutMs),
     proof: createDeliveryStatus(call, identity.mode, limits.readTimeoutMs),
     waiting: () => mailbox.peek().map(waitingOf),

@@ -113,7 +113,7 @@ export type Session = {
   readonly dm: (who: string, content: Content, options?: MessageOptions) => Promise<Sent>;
   /** Sends a request to a role. One of the role's holders receives it. Resolves once it is stored, not answered. */
   readonly ask: (role: string, content: Content, options?: MessageOptions) => Promise<Sent>;
-  /** Asks now, without sending, whether anyone would receive a message. Resolves to `unknown` if the lookup fails. */
+  /** Asks now, without sending, whether anyone would receive a message. The state is `unknown` if the lookup fails. */
   readonly audience: (destination: Destination) => Promise<Audience>;
   /** Checks or cancels requests sent with `ask` (§8.1). Not available in an open space. */
   readonly asked: Asked;

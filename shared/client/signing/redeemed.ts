@@ -53,6 +53,7 @@ export async function connectWithHandle(
   const describe = (endpoint: string) => reads(endpoint, DESCRIBE, undefined).then(({ data, ...by }) => ({ data, by }));
   const endpoints = createEndpointClient({ transport, reads, describe });
   const goals = createSessionGoals({ nc, transport, caller, name }, reads);
+  // A grant may be limited to one instance. Its commands then go to that instance by default.
   const instanceOption = (endpoint: string, command: string): CommandOptions => {
     const instance = grants.find(
       (grant) => grant.endpoint === endpoint && grant.commands.some((each) => each.name === command),

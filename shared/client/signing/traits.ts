@@ -1,4 +1,4 @@
-/** The client for the signatures of governed traits. */
+/** Signs and checks governed traits: the guards and prices on commands, which the operator must sign. */
 import { TraitCommand } from "../../grants/commands.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import { type DeclaredTrait, TRAIT_CLUSTER, TraitStatus } from "../../protocol/signed/trait-contract.ts";
@@ -10,7 +10,7 @@ import type { Call } from "../rpc/caller.ts";
 export type Traits = {
   /** Lists the governed traits in an endpoint's latest contract. */
   readonly list: (endpoint: string) => Promise<TraitStatus[]>;
-  /** Lets this version of the command run, and withdraws any release of the trait. */
+  /** Signs the trait, so that this version of the command can run. Undoes an earlier `release`. */
   readonly sign: (trait: DeclaredTrait, key: ArtifactKey) => Promise<void>;
   /** Lets the endpoint register without the trait, or with another value. */
   readonly release: (trait: DeclaredTrait, key: ArtifactKey) => Promise<void>;

@@ -57,7 +57,7 @@ export function createTakeRail(options: TakeRailOptions): TakeRail {
   };
   const receive = (error: Error | null, message: Msg): void => {
     if (error !== null) {
-      // The credential may not subscribe to take replies.
+      // The broker denied the subscription: the credential has no role, or was minted by an older version.
       subscription = undefined;
       return settleAll({ kind: "failed", cause: "old-credential" });
     }

@@ -27,6 +27,7 @@ import type { TakeRail } from "./take-rail.ts";
 
 export type TakerOptions = {
   readonly role: string;
+  /** Sends each take to the delivery service and returns its outcome. */
   readonly rail: TakeRail;
   readonly call: Call;
   readonly events: Events;
@@ -34,7 +35,7 @@ export type TakerOptions = {
   readonly timeoutMs: number;
   /** Called when the queue's epoch (creation time) is first known and pulling can start. */
   readonly onReady: () => void;
-  /** Called when withheld requests should be retried. */
+  /** Called when the requests withheld from the application (invariant 4) should be retried. */
   readonly onRetry: () => void;
 };
 
@@ -42,7 +43,9 @@ export type Taker = {
   /** Fetches the queue's epoch. Resolves after the first attempt and retries in the background. */
   readonly begin: () => Promise<void>;
   readonly epoch: () => string | undefined;
+  /** Returns the check with which the mailbox takes the request whose message ID is `id`. */
   readonly gateFor: (hold: Hold, id: string) => EntryGate;
+  /** Call `down` when the connection drops, and `up` when it is restored. */
   readonly down: () => void;
   readonly up: () => void;
   readonly close: () => void;

@@ -15,7 +15,7 @@ import type { Call } from "../rpc/caller.ts";
 
 /** An owner's services. All methods but `list` need the capability `approve`. An `actor` is `OWNER.ACTOR`. */
 export type Services = {
-  /** Lists services and proposals, oldest first. The operator sees those of all owners. */
+  /** Lists services and proposals (services awaiting approval), oldest first. The operator sees all owners'. */
   readonly list: () => Promise<ServiceStatus[]>;
   /** Sets the commands that an actor may call once it next connects. Default: all that are approved now. */
   readonly allow: (endpoint: string, actor: string, commands?: readonly string[]) => Promise<ServiceCaller>;

@@ -35,6 +35,7 @@ export const currentAnchor = (
   call: CallContext,
 ): Promise<Anchor | undefined> => retryTransient(() => anchorsOf(session).get(keyId), call.signal);
 
+/** The fields that identify one request in a payment. */
 export function requestOf(
   { session, endpoint }: GovernedHost,
   command: string,

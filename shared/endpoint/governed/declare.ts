@@ -31,7 +31,8 @@ export type GuardDecision = Omit<GuardAnswer, "obligations"> & { readonly limits
 
 /**
  * Returns the `clusters` and `handlers` of a guard, for `hostEndpoint`. If `decide` throws, the command is denied.
- * `call.from` is the actor that hosts the guarded command. `key` signs limits, and needs the role `obligations`.
+ * `call.from` is the actor that hosts the guarded command. `key` signs limits, and must be a trust anchor with the
+ * role `obligations`.
  */
 export function defineGuard(
   decide: (request: GuardRequest, call: CallContext) => GuardDecision | Promise<GuardDecision>,

@@ -21,7 +21,10 @@ import { checkPayment } from "./receipts.ts";
 const valueOf = ({ document }: CompiledCommand, trait: string) =>
   document.traits?.find(({ urn }) => urn === trait)?.value;
 
-/** Call this before registering, because a registered trait can only be corrected with a signed release. */
+/**
+ * Throws if a guard or price is declared in a way that cannot be enforced. Call this before registering, because a
+ * registered trait can only be changed once the operator allows it with `cotal trait release`.
+ */
 export function assertEnforceable({ commands }: Contract, { receiptKey }: ReceiptOptions): void {
   for (const [name, command] of commands) {
     const issue = GuardTerms.optional().safeParse(valueOf(command, GovernedTrait.Guarded)).error?.issues[0];
@@ -43,7 +46,7 @@ export function assertEnforceable({ commands }: Contract, { receiptKey }: Receip
 }
 
 export function enforceTraits(host: GovernedHost, { commands }: Contract, handlers: HandlerTable): HandlerTable {
-  // Each held call listens for the shutdown.
+  // Each call that a guard holds listens for the shutdown, so remove Node's limit on listeners.
   setMaxListeners(0, host.stopping);
   return Object.fromEntries(
     Object.entries(handlers).map(([name, handle]) => {
@@ -79,6 +82,7 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
     });
     return handle(allowed as never, call);
   };
+  // The command table refuses a governed command whose handler is not in this set.
   enforcingHandlers.add(enforcing);
   return enforcing;
 }

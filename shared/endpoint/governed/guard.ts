@@ -54,6 +54,7 @@ export async function passGuard(
   args: unknown,
   call: CallContext,
 ): Promise<unknown> {
+  // A goal is stored before it runs, so it has a stream sequence. A direct call has none.
   const sourceSeq = isGoal(call) ? call.seq : undefined;
   const fields = { ...requestOf(host, name, call), sourceSeq, target: call.target, args: args ?? null };
   const request = GuardRequest.parse(JSON.parse(JSON.stringify(fields, jsonReplacer)));

@@ -23,6 +23,10 @@ export async function checkReceiptKey(
   verifyArtifact(signArtifact({ space }, key), await readAnchor(keyId), check);
 }
 
+/**
+ * Throws unless `due` has been paid. The endpoint's own `verifyPayment` decides if there is one. Otherwise the
+ * submission's `auth` option must hold a signed proof of payment.
+ */
 export async function checkPayment(host: GovernedHost, due: Payment, goal: ActionContext): Promise<void> {
   const readAnchor = (keyId: string) => currentAnchor(host, keyId, goal);
   // Nobody should pay for a receipt that does not verify.

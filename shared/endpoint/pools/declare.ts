@@ -26,6 +26,7 @@ export async function registerVirtualEndpoint(
       "declare it with definePool, or use hostEndpoint",
     );
   }
+  // Hosting registers the endpoint. The registration outlasts the instance, so stop it at once.
   const host = await hostEndpoint(options, { ...endpoint, handlers: {} });
   await host.drain();
 }

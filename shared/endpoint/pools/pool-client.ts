@@ -10,7 +10,7 @@ import * as shape from "../../protocol/pool/commands.ts";
 import { type PoolRef, WorkerCommand, workerCapability } from "../../protocol/pool/subjects.ts";
 
 export type PoolClient = {
-  /** Retries until `signal` aborts. */
+  /** Leases up to `max` items, waiting up to `waitMs` for one. Retries until `signal` aborts. */
   readonly take: (max: number, waitMs: number, signal: AbortSignal) => Promise<shape.TakeAnswer>;
   readonly renew: (lease: shape.LeaseRef) => Promise<shape.Verdict>;
   /** Retries until `signal` aborts. */
@@ -47,6 +47,7 @@ export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: C
   const commit = batchCalls((all: shape.Commit[]) => verdicts(WorkerCommand.Commit, { results: firstBatch(all) }));
   return {
     take: async (max, waitMs, signal) => {
+      // Retries share `key`, so they get the same leases instead of new ones.
       const args = { max: Math.min(max, shape.MAX_BATCH), waitMs, key: randomUUID() };
       return shape.TakeAnswer.parse(await retry(() => send(WorkerCommand.Lease, args, waitMs), signal));
     },
@@ -55,7 +56,7 @@ export function createPoolClient(call: Call, ref: PoolRef, onTrouble?: (error: C
   };
 }
 
-/** As many of the first entries as fit in one request. */
+/** As many of the first entries as fit in one request. `batchCalls` puts the rest into the next batch. */
 function firstBatch<T>(entries: readonly T[]): T[] {
   let bytes = 0;
   return entries

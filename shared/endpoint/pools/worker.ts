@@ -65,6 +65,7 @@ export async function startWorker<P extends CommandDeclaration>(
   if (pool.pool === undefined) throw badRequest("pool is not a pool declaration", "pass the result of definePool");
   if (!Number.isInteger(concurrency) || concurrency < 1) throw badRequest("concurrency must be a positive integer");
   const loop = new WorkLoop(session, { ...options, concurrency }, work);
+  // The first request waits only 1 ms for items, so that an error such as a missing capability rejects this call.
   await loop.take(1);
   const closed = loop.run();
   return {

@@ -9,6 +9,7 @@ import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, va
 
 /** Evaluates a target, then `source`, and stores the value. */
 type Binder = (source: Closure, env: Env) => Eventual<undefined>;
+/** `initialise` gives a declared variable or a parameter its first value. `write` assigns to an existing one. */
 type Mode = "initialise" | "write";
 
 export function compileKey(node: ast.MemberExpression, scope: Scope): Closure {
@@ -109,6 +110,7 @@ export function compileAssignment(node: ast.AssignmentExpression, scope: Scope):
     const store = compileStore(node.left, scope, "write");
     return chain(right, (value, env) => after(store(value, env), () => value));
   }
+  // The operator without its `=`, so it is empty for a plain assignment.
   const operator = node.operator.slice(0, -1);
   const needsRight = EVALUATES_RIGHT_OPERAND[operator];
   const combine = operator === "" || needsRight ? undefined : operatorFrom(BINARY, operator);

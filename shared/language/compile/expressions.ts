@@ -1,6 +1,6 @@
 /**
  * Compiles a workflow's expressions to closures. Every call finishes before its caller continues, so `await` needs no
- * code of its own.
+ * code of its own. A closure returns a value or a promise; `chain` and `after` wait only if it is a promise.
  */
 import type * as ast from "acorn";
 import { truncate } from "../diagnostics.ts";
@@ -35,6 +35,7 @@ const constant =
 
 export function compileExpression(node: Node, scope: Scope): Closure {
   const { compiler } = scope;
+  // A statement's metered cost depends on its number of nodes.
   compiler.nodes += 1;
   switch (node.type) {
     case "Literal":

@@ -37,6 +37,7 @@ export function compileMain(tree: ast.Program, source: string, builtins: Readonl
 
 function compileBody({ body }: FunctionNode, scope: Scope): Closure {
   if (body.type !== "BlockStatement") return compileExpression(body, scope);
+  // A block yields an object if it ended with `return`.
   return chain(compileBlock(body, scope), (jump) => (typeof jump === "object" ? jump.returned : undefined));
 }
 
@@ -63,6 +64,7 @@ function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value 
         context.calls % CALLS_PER_STACK === 0 ? Promise.resolve().then(() => invoke(env, args)) : invoke(env, args);
       return after(result, (value) => {
         context.calls = calls;
+        // Restores the caller's source position, which errors and journal entries report.
         context.at = at;
         return value;
       });

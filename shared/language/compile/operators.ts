@@ -1,4 +1,4 @@
-/** Operators. They behave as in JavaScript, except that only primitives are converted. */
+/** Operators. They behave as in JavaScript, except that converting an array, record or function throws L4018. */
 import { type Context, Fn, type Value, equals, isNullish, primitive, toNumber, toText } from "../runtime/values.ts";
 
 type Unary = (value: Value, context: Context) => Value;

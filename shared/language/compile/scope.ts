@@ -80,6 +80,7 @@ export function variable(node: ast.Identifier, innermost: Scope): Variable {
     read: (env) => declaringEnv(env).slots[slot] as Value,
     write: (value, env) => {
       const declaring = declaringEnv(env);
+      // `depth` counts the enclosing concurrent branches, not lexical scopes.
       if (declaring.context.depth < env.context.depth) {
         throw fault("L2032", `a branch cannot change \`${name}\`, which is declared outside it`);
       }

@@ -100,6 +100,7 @@ function compileLoop(node: ast.ForStatement | ast.WhileStatement, outer: Scope):
   const { init, update } = node.type === "ForStatement" ? node : { init: null, update: null };
   const start = init ? compileStatement(init, scope) : nothing;
   const first = metered(node, scope, (): Statement => {
+    // Charge each iteration for copying the loop variables (see `loop` below).
     scope.compiler.nodes += scope.names.length;
     const body = chain(compileStatement(node.body, scope), absorbContinue);
     return node.test ? chain(compileExpression(node.test, scope), (test, env) => (test ? body(env) : "break")) : body;
@@ -172,6 +173,7 @@ function catching<T>(body: Closure<T>, handle: (error: ProgramError, env: Env) =
       (thrown) => {
         if (!(thrown instanceof ProgramError)) throw thrown;
         thrown.at ??= context.at;
+        // Restore the call depth to what it was when the body began.
         context.calls = calls;
         context.meter.spend(EXCEPTION_UNITS);
         // The engine's error messages are not charged to the run's memory when they are created. The program can now

@@ -13,6 +13,7 @@ import type { AgentHandle, JournalEntry } from "../types.ts";
 import { type Completion, failure } from "./outcomes.ts";
 
 export class Agents {
+  /** What `spawn()` returned to the program, by agent id. These are unrelated to signed handles. */
   readonly #handles = new Map<string, AgentHandle>();
   readonly #respawnedIds = new Map<string, string>();
   readonly #lastInQueue = new Map<string, Promise<void>>();

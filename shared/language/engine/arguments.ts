@@ -6,7 +6,9 @@ import { type Context, Fn, type Value, type ValueRecord, describe, fault, isReco
 import type { JsonRecord } from "../types.ts";
 
 export type Arguments = {
+  /** The `name` argument, or empty if there is none. */
   name: string;
+  /** The other arguments that are JSON data. They form the step's input. */
   readonly input: JsonRecord;
   /** The functions and `fanOut` items, which stay inside the program. */
   readonly local: ValueRecord;
@@ -16,6 +18,7 @@ export function parseArguments(callee: string, signature: Signature, args: Value
   const parsed: Arguments = { name: "", input: {}, local: {} };
   const addArgument = (key: string, field: Field, value: Value): void => {
     if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
+    // Without a schema, the value is local. If such a field has an error `code`, the value must be a function.
     if (field.schema === undefined) {
       if (field.code && !(value instanceof Fn)) throw fault(field.code, `\`${key}\` must be a function`);
       parsed.local[key] = value;

@@ -26,6 +26,7 @@ const BRANCH_BYTES = 2048;
 export class Branch implements Context {
   readonly walk: Walk;
   readonly meter: Meter;
+  /** Identifies the branch within the run: its scope's step key plus its own key. Empty for the root branch. */
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
   readonly occurrences = new Map<string, number>();
@@ -43,6 +44,7 @@ export class Branch implements Context {
   cancelled = false;
   /** Interrupts whatever the branch is waiting for. */
   onCancel: (() => void) | undefined;
+  /** How many scopes enclose this branch. `depth` counts only the concurrent ones. */
   #nesting = 0;
 
   constructor(walk: Walk, path = "") {

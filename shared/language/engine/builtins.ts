@@ -32,6 +32,7 @@ function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual
 
 const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
 
+/** Functions such as `replied` and `channel`, which only build a record that describes an event or a channel. */
 const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
   builtin((args, branch) => {
     const { input } = parseArguments(name, signature, args, branch);
@@ -50,6 +51,7 @@ function log(args: Value[], branch: Branch): undefined {
   const { walk, path, lastSeq } = branch;
   const parts = args.map((arg) => (isPrimitive(arg) ? String(arg) : serialize(arg, branch)));
   const text = truncate(join(parts, [" "], branch));
+  // If the journal already has a later step of this branch, an earlier execution has passed this line.
   const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
   walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
 }

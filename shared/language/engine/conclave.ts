@@ -1,4 +1,8 @@
-/** `conclave`: opens a channel for some agents, runs a body, and closes the channel however the body ends. */
+/**
+ * The workflow step `conclave`: opens a channel for some agents, runs the `body` function, and closes the channel
+ * however the body ends. The step's `result` is the opened channel, not the body's value, so a replay runs the body
+ * again. The `0` passed to `dispatch` and `requestFor` is the attempt number.
+ */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { toJson } from "../runtime/data.ts";
 import { type Value, callable } from "../runtime/values.ts";
@@ -16,6 +20,7 @@ export async function runConclave(args: Arguments, branch: Branch): Promise<Valu
     branch.walk.trace?.skipped.add(step.key);
     return step.deliver(settled);
   }
+  // Mark the effect as active at the workflow host. After a resume, `open` may not have run to do so.
   if (!settled) branch.walk.open.set(step.key, requestFor(step, 0));
   const outcome = await runBody(step, args.local["body"]);
   if (!settled) {
@@ -29,7 +34,7 @@ export async function runConclave(args: Arguments, branch: Branch): Promise<Valu
   throw outcome.status === "failed" ? outcome.error : CANCELLED;
 }
 
-/** Records the channel in a second pending entry, so that a resume can replay the body without the host. */
+/** Opens the channel and records it in a second pending entry, so that a resumed run need not open it again. */
 async function open(step: Step): Promise<void> {
   await step.readyToAct();
   const outcome = await dispatch(step, 0);
@@ -56,6 +61,7 @@ async function runBody(step: Step, body: Value): Promise<BranchOutcome<Json>> {
   return outcome;
 }
 
+/** The workflow host closes the channel when the effect that opened it is cancelled. */
 async function close(step: Step): Promise<void> {
   await step.readyToAct();
   await cancel(step, requestFor(step, 0));

@@ -18,10 +18,12 @@ export function requestFor(step: Step, attempt: number): EffectRequest {
   const timeLimit = input["duration"] ?? input["timeout"] ?? input["deadline"];
   return {
     kind,
+    // A fork replaces the ids of the original run's agents with those of its own.
     input: agents.translate(input),
     key,
     name,
     line,
+    // A step that starts again after a migration dropped it (`restarts`) gets a new request id.
     requestId:
       pending?.requestId ?? requestIdOf(run.runId, restarts > 0 ? `${key}~${restarts}` : key, step.inputHash, attempt),
     attempt,
@@ -45,6 +47,7 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
     step.begin({ requestId, attempt, startedAt, ...(external !== undefined && { external }) });
   }
   walk.open.set(key, request);
+  // The pending entry must be durable before the host acts.
   await walk.appended;
   const outcome = (await perform(step, request)) ?? (await cancel(step, request));
   if (outcome === undefined) throw recordCancelled(step);
@@ -59,6 +62,7 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   return recordable(outcome, key);
 }
 
+/** Asks the host for data to record with the pending entry (`external`), such as a wait's start position. */
 function prepare({ branch: { walk }, key }: Step, request: EffectRequest): Promise<Json> | undefined {
   walk.assertRunning();
   try {

@@ -13,11 +13,13 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   const step = new Step(kind, args, branch);
   const { settled, entry } = step;
   if (settled) return step.deliver(settled);
-  // A fork has yet to repeat this spawn. A replay that performs nothing (`trace`) continues with the parent's result.
+  // `inherited` marks a spawn that this run, a fork, has yet to repeat. A replay that only inspects the journal
+  // (`trace`) cannot repeat it, so it continues with the original run's result.
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => (kind === "turn" || kind === "ask" ? takeTurn(step) : performAndRecord(step)));
 }
 
+/** `persona` is a name or `{ persona, model?, variant? }`. The record's fields are merged into the step's input. */
 export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
   const { persona } = args.input;
   return runEffect("spawn", isObject(persona) ? { ...args, input: { ...args.input, ...persona } } : args, branch);
@@ -62,17 +64,20 @@ function review({ kind, input, branch }: Step, outcome: Completion, attempt: num
       return attempt + 1 < attempts ? "retry" : failure("L4006", `${agent} gave no valid answer: ${mismatch}`);
     }
     case "checkpoint":
+      // Escalation is a second attempt, which names `to` as the approver.
       return attempt === 0 && input["onExpiry"] === "escalate" && isExpired(outcome.result) ? "retry" : outcome;
     default:
       return outcome;
   }
 }
 
+/** Performs a `turn` or `ask` once the same agent's earlier ones have ended. */
 async function takeTurn(step: Step): Promise<Value> {
   const { branch } = step;
   const { agents } = branch.walk;
   const agent = step.input["agent"] as string;
-  // A new turn waits one microtask, so that after a resume the turns that were already in progress are queued first.
+  // A new turn (one without a recorded `requestId`) waits one microtask, so that after a resume the turns that were
+  // already in progress are queued first.
   if (step.entry?.requestId === undefined) await Promise.resolve();
   const { ready, leave } = agents.enqueue(agent);
   try {

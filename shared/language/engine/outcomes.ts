@@ -7,6 +7,7 @@ import { LIMITS } from "../limits.ts";
 import { Halt } from "../runtime/meter.ts";
 import type { AnswerSchema, EffectOutcome } from "../types.ts";
 
+/** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
 
 export function failure(code: Code, message: string = CODES[code][0]): Extract<Completion, { status: "failed" }> {
@@ -33,6 +34,7 @@ export function schemaMismatch(schema: AnswerSchema, value: unknown): string | u
 /** Fails the step if its outcome could not be replayed, and halts the run if it is too large to record. */
 export function recordable(outcome: Completion, step: string): Completion {
   const value: Json = outcome.status === "ok" ? outcome.result : outcome.error;
+  // The last argument is a starting depth, chosen so that `LIMITS.valueDepth` applies instead of `MAX_DEPTH`.
   const invalid = nonJsonPath(value, "result", MAX_DEPTH - LIMITS.valueDepth + 1);
   if (invalid !== undefined) return failure("L3041", `${invalid} is not JSON, or is nested too deeply`);
   if (Buffer.byteLength(JSON.stringify(value)) <= LIMITS.valueBytes) return outcome;

@@ -3,10 +3,11 @@
  *
  * Invariants
  * 1. A scope ends only after all its branches have, so nothing that it started is still running.
- * 2. The deciding branch (a race's winner, or the first to fail) is chosen by run clock and then by declaration
- *    order, never by the order in which the host reported results.
- * 3. The entry records that decision but no results. A replay runs the deciding branch again, or all branches if
- *    there was none, so it detects changes inside them and the combined result has no size limit of its own.
+ * 2. The deciding branch (a race's winner, or the first to fail) is chosen by run clock (the latest end time of a
+ *    step that the branch awaited) and then by declaration order, never by the order of the host's results.
+ * 3. The scope's journal entry records that branch as `cancel.winner`, even if it failed, but records no results. A
+ *    replay runs the deciding branch again, or all branches if there was none, so it detects changes inside them and
+ *    the combined result has no size limit of its own.
  */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { ARRAY_METHODS } from "../library/arrays.ts";

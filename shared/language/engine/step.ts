@@ -24,7 +24,9 @@ export class Step {
   readonly kind: StepKind;
   readonly name: string;
   readonly input: JsonRecord;
+  /** The path of the step's branch, which is empty at the top level of the program. */
   readonly scope: string;
+  /** How many earlier steps of this branch have the same kind and name. */
   readonly occurrence: number;
   readonly key: string;
   readonly inputHash: string;
@@ -51,6 +53,7 @@ export class Step {
     const recorded = branch.walk.recorded.get(this.key);
     this.entry = recorded?.dropped ? undefined : recorded;
     this.restarts = (recorded?.restarts ?? 0) + (recorded?.dropped ? 1 : 0);
+    // A new step comes after all recorded ones, so later `log` calls are not marked as replayed.
     branch.lastSeq = this.entry?.seq ?? Infinity;
     if (this.entry && this.entry.inputHash !== this.inputHash) throw this.diverged("was recorded with other arguments");
     if (!this.entry && branch.replaying) throw this.diverged("is new in a scope that has already finished");
@@ -74,7 +77,8 @@ export class Step {
 
   /**
    * Returns a promise if the step must wait before it starts an effect: after a resume, a step inside a scope waits
-   * until all branches have replayed. In a dry walk, which only inspects the journal, the promise never resolves.
+   * until all branches have replayed. A walk is one execution of the program. In a dry walk (`walk.trace` is set),
+   * which only inspects the journal, the promise never resolves.
    */
   readyToAct(): Promise<void> | undefined {
     const { walk } = this.branch;
@@ -123,7 +127,10 @@ export class Step {
     return entry;
   }
 
-  /** Returns or throws what an entry records. Live and replayed steps both end here, so they cannot differ. */
+  /**
+   * Returns or throws what an entry records. Live and replayed steps both end here, so they cannot differ. For a spawn
+   * that a fork repeated, the program sees the parent run's result and time (`inherited`).
+   */
   deliver({ status, result, error, endedAt, inherited }: JournalEntry): Value {
     if (status === "cancelled") throw CANCELLED;
     this.branch.advanceClock(inherited?.endedAt ?? endedAt);

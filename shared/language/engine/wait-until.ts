@@ -17,6 +17,7 @@ import { Step } from "./step.ts";
 
 export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Value> {
   const step = new Step("waitUntil", args, branch);
+  // Set only when the program is replayed to inspect its journal. `skipped` lists the paths that need no replay.
   const { trace } = branch.walk;
   if (step.settled) {
     trace?.skipped.add(step.key);

@@ -22,6 +22,7 @@ import { foldJournal } from "./journal.ts";
 export type Trace = {
   /** Whether to walk the branches that a settled scope cancelled. */
   readonly enterLosers: boolean;
+  /** The source line and input of each step that the walk reached, by step key. */
   readonly reached: Map<string, { readonly line: number; readonly input: Json }>;
   /** The paths of branches whose steps need no replay. */
   readonly skipped: Set<string>;
@@ -37,10 +38,11 @@ export class Walk {
   readonly agents = new Agents();
   /** The journal as it was when the walk began. */
   readonly recorded: ReadonlyMap<string, JournalEntry>;
-  /** The `seq` of the last recorded step of each branch. */
+  /** The `seq` of the last recorded step of each branch, by the branch's path (an entry's `scope`). */
   readonly lastSeqByPath = new Map<string, number>();
   /** The effects that may be active at the host, by key. */
   readonly open = new Map<string, EffectRequest>();
+  /** The open effects whose result a branch is now awaiting from the host. */
   readonly performing = new Set<EffectRequest>();
   /**
    * A run that is refused memory is stopped and resumed later. During an endpoint call that would leave the call's

@@ -1,6 +1,7 @@
 /**
  * The array methods that a workflow can call. Callbacks run one at a time, and each finishes before the next starts.
  * Calls to `context.meter` charge the work to the run's computation and memory limits.
+ * An `Eventual` is a value or a promise of one, and `after` is its `then`.
  */
 import { LIMITS } from "../limits.ts";
 import { tooDeep } from "../runtime/data.ts";
@@ -23,8 +24,8 @@ export type Method<T> = (self: T, args: Value[], context: Context) => Eventual<V
 type Match = { readonly item: Value; readonly index: number };
 
 /**
- * Calls the callback for each element until `accept` returns true. If the callback shortens the array, the `find`
- * methods still visit the removed positions and the others do not, as in JavaScript.
+ * Calls the callback for each element until `accept` returns true. If the callback shortens the array, the default
+ * order skips the removed positions. The other two, which the `find` methods use, still visit them, as in JavaScript.
  */
 function scan(
   self: Value[],

@@ -1,4 +1,7 @@
-/** The built-in functions of the workflow language that depend only on their arguments. */
+/**
+ * The built-in functions of the workflow language that depend only on their arguments. Calls to `context.meter` charge
+ * their work and memory to the run's budgets, and `created` registers a new array or record.
+ */
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { parseJson } from "../../protocol/base/json.ts";
 import { LIMITS } from "../limits.ts";
@@ -49,7 +52,10 @@ function asString(value: Value): string {
   throw wrongType("a string", value);
 }
 
-/** A function that calls a method of its first argument. Other arguments are dropped, so `map(list, trim)` works. */
+/**
+ * A function that calls a method of its first argument with the next `argumentCount` arguments. Any further ones are
+ * dropped, so `map(list, trim)` works.
+ */
 function fromMethod(name: string, expected: string, argumentCount: number): Native {
   return ([self, ...args], context) => {
     const method = methodOf(self, name);
@@ -130,6 +136,7 @@ function range([first, second]: Value[], context: Context): Value {
   return numbers;
 }
 
+/** Registers each array and record in a parsed JSON value, and enforces the depth limit. */
 function registerParsed(value: Value, context: Context, depth: number): void {
   if (isPrimitive(value) || value instanceof Fn) return;
   if (depth > LIMITS.valueDepth) throw tooDeep("the JSON text");

@@ -1,4 +1,4 @@
-/** Reads and writes members: a record's own fields, and the indexes, length and listed methods of other values. */
+/** Implements `a.b` and `a[b]`: a record's own fields, and other values' indexes, length and built-in methods. */
 import {
   type Context,
   Fn,
@@ -70,5 +70,6 @@ export function setMember(self: Value, key: Value, value: Value, context: Contex
   self[name] = value;
 }
 
+/** Includes `length` itself: an assignment may append one element, but never leave a hole. */
 const isWithin = (index: number, { length }: Value[]): boolean =>
   Number.isInteger(index) && index >= 0 && index <= length;

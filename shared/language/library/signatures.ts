@@ -13,6 +13,7 @@ import { Duration } from "./duration.ts";
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
   readonly schema?: z.ZodType;
+  /** The diagnostic code (`../codes.ts`) for a missing or invalid value. `fieldCode` has the defaults. */
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;
@@ -58,6 +59,7 @@ const line = (length: number): z.ZodString =>
     .string()
     .max(length)
     .refine((text) => !NOT_ONE_LINE.test(text), "expected one line of text");
+/** What `notify` tells agents. Unrelated to the stored facts of submissions. */
 const Fact = z.strictObject({
   decision: line(128).min(1),
   outcome: line(128).min(1),
@@ -107,6 +109,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
       supervise: anyJson,
       onFork: { schema: z.enum(["respawn", "adopt"]) },
+      // Accepted for compatibility. It has no effect.
       events: anyJson,
     },
     ["persona", "model", "variant", "worktree", "role", "join"],

@@ -8,8 +8,9 @@ import { Halt, SIZE } from "./meter.ts";
 import { type Context, Fn, type Value, type ValueRecord, defineField, fault, isOwned, isPrimitive } from "./values.ts";
 
 /**
- * Returns a frozen JSON copy of a value, and freezes the parts of the original that the branch owns. Freezing other
- * parts would be visible to concurrent branches. Throws L3041 or L3042 with the path of anything that is not JSON.
+ * Returns a frozen JSON copy of a value, and freezes the parts of the original that the current branch created.
+ * Freezing other parts would be visible to concurrent branches. Throws L3041 or L3042 with the path of anything that is
+ * not JSON. That path starts with `name`.
  */
 export function toJson(value: Value, name: string, context: Context): Json {
   return copyAsJson(value, [name], context);

@@ -25,7 +25,7 @@ export const SIZE = { character: 2, element: 16, field: 64, object: 64 } as cons
 const BYTES_PER_UNIT = 512;
 
 export class Meter {
-  /** The number of branches that have yielded to the event loop. */
+  /** The number of branches that have yielded to the event loop and not yet resumed. */
   yielding = 0;
   /** Once set, the program's next statement throws it. */
   interrupt: Error | undefined;
@@ -56,6 +56,7 @@ export class Meter {
     return this.#units < this.#nextYield ? undefined : this.#yield();
   }
 
+  /** Charges the computation budget for reading this many bytes. */
   read(bytes: number): void {
     this.spend(bytes / BYTES_PER_UNIT);
   }

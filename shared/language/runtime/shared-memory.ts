@@ -1,15 +1,16 @@
 /**
- * Limits the memory of all programs in one process together.
+ * Limits the combined memory of all workflow programs in one process. A run that is refused memory is stopped and
+ * resumed later.
  *
  * Invariants
  * 1. A small program is never refused, whatever the others use.
- * 2. The total exceeds the limit of one run, so a run that was refused succeeds once others have finished.
+ * 2. `TOTAL_BYTES` exceeds one run's own limit, so a run that was refused succeeds once others have finished.
  */
 const MIB = 1024 * 1024;
 /** Each program may use this much without counting against the total (invariant 1). */
 const UNCOUNTED_BYTES = 2 * MIB;
 const TOTAL_BYTES = 384 * MIB;
-/** Extra memory for programs that cannot safely be stopped at the moment, as decided by `mayUseReserve`. */
+/** Extra memory for programs that cannot safely be stopped now (`mayUseReserve`), as during an endpoint call. */
 const RESERVE_BYTES = 128 * MIB;
 
 let usedBytes = 0;

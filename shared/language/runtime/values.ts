@@ -1,5 +1,6 @@
 /**
- * A program's values, and the rules for creating, changing and converting them.
+ * A workflow program's values, and the rules for creating, changing and converting them. A record is a plain object.
+ * A branch is one of the concurrent parts of a scope such as `parallel`.
  *
  * Invariants
  * 1. A value is a primitive, a plain array or object of values, or a `Fn`. No host function is ever a value.
@@ -18,6 +19,7 @@ export type ValueRecord = { [key: string]: Value };
 
 /** What pure code needs to know about the branch that runs it. */
 export type Context = {
+  /** Charges work and allocations to the run's computation and memory budgets. */
   readonly meter: Meter;
   /** The number of enclosing concurrent scopes. */
   readonly depth: number;
@@ -43,6 +45,7 @@ export class Fn {
 /** Carries a value that the program can catch. */
 export class ProgramError extends Error {
   readonly value: Value;
+  /** The key of the failed step, if a step threw the value. */
   readonly step: string | undefined;
   at: Position | undefined;
 

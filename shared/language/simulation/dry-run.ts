@@ -57,6 +57,7 @@ export async function dryRun(program: Program, options: SimulationOptions = {}):
   const { unscripted } = simulator;
   return {
     runId,
+    // An unscripted step only suspends the run (`released`). Report that as a failure that names the step.
     result:
       unscripted && result.state === "released"
         ? { ...result, state: "failed", error: unscriptedError(result.error, unscripted) }

@@ -18,6 +18,7 @@ const Answer = z
   .strictObject({
     result: z.custom<Json>().optional(),
     error: z.preprocess((error) => (typeof error === "string" ? { message: error } : error), StepFailure).optional(),
+    /** How long the answer takes, from the start of the step. */
     after: Duration.optional(),
   })
   .refine(({ result, error }) => result === undefined || error === undefined, "expected result or error, not both");

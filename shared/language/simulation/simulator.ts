@@ -8,6 +8,7 @@ import { type Answer, type Script, placeholder } from "./script.ts";
 
 type Timed = Completion & { readonly endedAt: number };
 type Timer = { readonly outcome: Timed; readonly fire: (outcome: Timed) => void };
+/** What a spawned agent may still use: its remaining turns, and the latest time at which one may start. */
 type Permits = { turns: number; readonly until: number };
 
 export class Simulator implements Host {
@@ -103,6 +104,7 @@ export class Simulator implements Host {
     return permits.turns >= 0 && request.startedAt <= permits.until;
   }
 
+  /** Looks in the script under the step's key, then its name, then its kind. The last answer of a list repeats. */
   #nextAnswer(request: EffectRequest): Answer | undefined {
     for (const label of [request.key, request.name, request.kind]) {
       const answers = this.#script.get(label);

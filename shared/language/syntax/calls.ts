@@ -1,4 +1,7 @@
-/** Checks the literal arguments of steps and events before the run (L3xxx). The engine checks computed ones. */
+/**
+ * Checks the literal arguments of steps, and of the functions that describe an event or a channel, before the run.
+ * The engine checks computed ones. The error codes (L3xxx) are explained in `../codes.ts`.
+ */
 import type * as ast from "acorn";
 import {
   DESCRIPTOR_SIGNATURES,
@@ -70,6 +73,7 @@ export function checkCall(name: string, call: ast.CallExpression, report: Report
   if (name === "checkpoint" && third && hasKnownKeys(third)) {
     const onExpiry = optionOf(third, "onExpiry");
     const policy = onExpiry ? literalValue(onExpiry) : "fail";
+    // `to` and `onExpiry: "escalate"` must be used together. A computed `onExpiry` cannot be checked here.
     if (policy !== undefined && (policy === "escalate") !== (optionOf(third, "to") !== undefined))
       report("L3044", third);
   }
@@ -81,6 +85,7 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
     if (node === undefined) return report(code, call, `${name} needs \`${key}\``);
     const value = literalValue(node);
     if (field.schema === undefined) {
+      // A field without a schema holds functions.
       const isData = value !== undefined || node.type === "AwaitExpression";
       if (field.code && isData) report(code, node, `\`${key}\` must be a function`);
     } else if (value !== undefined) {
@@ -106,6 +111,7 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
   }
 }
 
+/** Reports functions and non-JSON constants in a partly computed value, which its schema cannot check yet. */
 function checkData(node: Node, report: Report): void {
   if (isFunction(node)) report("L3042", node);
   for (const member of membersOf(node)) {
@@ -137,6 +143,7 @@ function checkKeys(keys: readonly [string, Node][], report: Report): void {
 }
 
 function checkFanOut({ arguments: [items, body, options] }: ast.CallExpression, report: Report): void {
+  // Every item runs the same body, so concurrent items would share any worktree that is named by a literal.
   if (body && literalValue(optionOf(options, "concurrency")) !== 1) {
     for (const node of worktreesIn(body)) report("L3022", node);
   }

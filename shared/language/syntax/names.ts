@@ -1,4 +1,4 @@
-/** Resolves every name and reports misused variables and missing awaits (L2xxx). */
+/** Resolves a workflow's names and reports misused variables and missing awaits (the L2xxx codes in `../codes.ts`). */
 import type * as ast from "acorn";
 import { branchesOf, checkCall, isStep } from "./calls.ts";
 import {
@@ -41,9 +41,10 @@ const MUTATING_METHODS = new Set(["push", "pop", "shift", "unshift", "splice"]);
 type Scope = {
   readonly variables: ReadonlyMap<string, Declaration>;
   readonly parent?: Scope;
-  /** The innermost function, and the innermost function that is a branch. */
+  /** The innermost function, and the innermost that runs as a branch, such as an argument of `parallel`. */
   readonly function?: FunctionNode;
   readonly branch?: FunctionNode;
+  /** Inside a `try` block, or a `catch` block that has a `finally`, of the innermost function. */
   readonly inTry?: boolean;
 };
 
@@ -122,7 +123,7 @@ export class NameChecker {
       case "ArrowFunctionExpression":
         return this.#markAwaited(node.body);
       case "ReturnStatement":
-        // In JavaScript, a returned promise would escape the enclosing `try`.
+        // Returning a call counts as awaiting it, except in a `try`, which in JavaScript would not see it reject.
         return scope.inTry ? undefined : this.#markAwaited(node.argument);
       case "CallExpression":
         return this.#checkCall(node, scope);
@@ -183,7 +184,7 @@ export class NameChecker {
   #checkCall(node: ast.CallExpression, scope: Scope): void {
     const { callee } = node;
     if (callee.type === "MemberExpression" && MUTATING_METHODS.has(keyName(callee) ?? "")) {
-      // A record may have a function of the same name, so only known arrays are reported before the run.
+      // A record may have its own function named `push`, for example, so only known arrays are checked before the run.
       if (definitionOf(callee.object, scope)?.type === "ArrayExpression") this.#checkWrite(callee, scope);
     }
     if (!this.#awaited.has(node) && this.#isAsync(callee, scope)) this.#report("L2013", node);

@@ -70,6 +70,7 @@ function parseWithRecovery(source: string, problems: Problem[]): Program | undef
       });
       return undefined;
     }
+    // The substitute is padded to the same length, so that later positions still match the original source.
     const [pattern, code, substitute] = known;
     if (problems.push({ code, at: loc }) >= MAX_RECOVERIES) return undefined;
     return parseWithRecovery(

@@ -1,4 +1,4 @@
-/** Reports the JavaScript syntax that the language leaves out (L1xxx). */
+/** Reports the JavaScript syntax that the workflow language leaves out. `../codes.ts` explains each L1xxx code. */
 import type { Code } from "../codes.ts";
 import { type Node, type Report, childrenOf, isFunction, keyName } from "./tree.ts";
 

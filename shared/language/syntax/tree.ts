@@ -5,6 +5,7 @@ import type { Position } from "../diagnostics.ts";
 
 export type Node = ast.AnyNode;
 export type FunctionNode = Extract<Node, { params: unknown }>;
+/** Reports a problem at `node`. `message` and `fix` replace the default texts for `code`. */
 export type Report = (code: Code, node: Node, message?: string, fix?: string) => void;
 
 export type Declaration = {

@@ -33,11 +33,12 @@ import { type Row, createOrRead, readRow } from "../store.ts";
 import { type AuthorityRef, readAuthority, requireAuthority } from "./records.ts";
 
 type Deps = ServingLedgerDeps;
+/** `userKey` is the public NATS user key of the process that runs the instance. */
 type Process = { readonly userKey: string };
 
 /**
- * `host` is the actor whose process runs the instance. It is required if the family has `isHosted`, and otherwise
- * ignored. `expires` can only shorten the profile's lifetime.
+ * `host` is the actor whose process runs the instance. It is required if the family has `isHosted` in `AUTHORITIES`,
+ * and otherwise ignored. `expires`, in Unix seconds, can only shorten the lifetime that the family's profile allows.
  */
 export type RenewRequest = Pick<InstanceLogin, "userKey" | "epoch" | "inboxNonce" | "commands"> &
   Partial<Pick<InstanceLogin, "host" | "expires">>;
@@ -131,6 +132,7 @@ export async function renewInstance(deps: Deps, ref: AuthorityRef, request: Rene
   );
   const login = { endpoint, instanceId, epoch, commands, userKey, inboxNonce, expires, host };
   await recordLogin(deps.ledger, login, "callout");
+  // Shared by the attempts, so that one that finds the gate closed revokes the row that an earlier one created.
   const wrote = { row: false };
   await retryOnConflict(MAX_ATTEMPTS, () => recordServeCredential(deps, { ...login, owner }, wrote));
   return login;

@@ -29,6 +29,7 @@ type Deps = Pick<ServingLedgerDeps, "ledger" | "now">;
 /** What a request has proved about itself. */
 export type AuthorityRef = Pick<AuthorityTerms, "family" | "owner" | "instanceId">;
 
+/** `seed` distinguishes an owner's instances within a family. It is, for example, an installation or environment id. */
 export function authorityInstanceId(family: AuthorityFamily, owner: string, seed: string): string {
   return encodeToken(createHash("sha256").update([family, owner, seed].join("\0")).digest(), 26);
 }
@@ -74,6 +75,7 @@ export async function bindAuthority(deps: Deps, terms: AuthorityTerms): Promise<
 const digestOfTerms = (terms: AuthorityTerms): string =>
   canonicalDigest(JSON.parse(JSON.stringify(AuthorityTerms.parse(terms))));
 
+/** Reserves the instance id as a lifecycle UID, so that no other lifecycle can have it. */
 async function reserveInstance({ ledger, now }: Deps, { owner, instanceId }: AuthorityRef): Promise<void> {
   const opId = `bind-${instanceId}`;
   const row = await reserve(ledger, {

@@ -1,6 +1,7 @@
 /**
  * Records the credentials that the trust program mints outside the ledger: the operator's first one and its renewals.
- * It lists them in a file that the daemon polls, because every credential must have a ledger row (§13.1).
+ * Every credential must have a ledger row (§13.1), so the trust program lists them in `issued.json`. The auth service
+ * polls that file in a space with sign-in, and otherwise the provisioner does.
  *
  * Invariants
  * 1. Credentials listed at startup are recorded before the space is served. Later ones are recorded at the next poll.
@@ -56,7 +57,7 @@ async function recordOne(ledger: LedgerStore, issued: IssuedList[number]): Promi
   const reason = await findObstacle(ledger, holder, credentialId);
   if (reason !== undefined) return reason;
   await activateSelf(ledger, holder);
-  // The ACL row lets this identity read every channel through the delivery service.
+  // The ACL row lets this identity read every channel through the delivery service. It has no inbox (`durables`).
   if (reads) {
     await createOrRead(ledger, "acl", ledgerKey.acl(holder.principal, uid), AclRow, {
       v: 1,

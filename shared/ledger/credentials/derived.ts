@@ -39,7 +39,7 @@ export type DerivedEntry = {
   readonly handles: readonly HandleSource[];
   /** Identifies the issuance that the credential belongs to. */
   readonly generation?: string;
-  /** Identifies the session that the credential belongs to. */
+  /** Identifies the endpoint session (a two-way stream, §13.6) that the credential belongs to. */
   readonly sessionId?: string;
 };
 

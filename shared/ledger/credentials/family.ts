@@ -6,8 +6,8 @@
  *    because a retry may still have to disconnect their holders.
  * 2. A row that is unreadable or names another lifecycle fails the operation, so a partly known family is never
  *    reported as revoked.
- * 3. The scan runs with the gate closed and sees every row written before it closed. The credential of a later row is
- *    never handed out.
+ * 3. `revokeFamily` scans with the gate closed (frozen or retired), and sees every row written before it closed.
+ *    The credential of a later row is never handed out.
  */
 import { isConflict } from "../../broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";

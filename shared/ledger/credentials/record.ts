@@ -29,6 +29,7 @@ const MAX_ATTEMPTS = 8;
 
 /** Throws if the gate is or becomes frozen. Safe to call concurrently for one lifecycle. */
 export async function recordRootCredential(store: LedgerStore, entry: CredentialEntry): Promise<void> {
+  // Shared by all attempts, so that a retry can roll back a row that an earlier attempt created.
   const wrote = { row: false };
   return retryOnConflict(MAX_ATTEMPTS, () => recordOnce(store, entry, wrote));
 }
@@ -48,6 +49,7 @@ async function recordOnce(store: LedgerStore, entry: CredentialEntry, wrote: { r
     if (wrote.row) await rollBackCredential(store, rowKey);
     throw gateClosedError(entry.principal, gate?.value);
   }
+  // `stamp` computes the head that names this credential as current (`move` if that is a change). It writes nothing.
   const headUpdate = stepHead(head?.value, { kind: "stamp", lifecycleUid, credentialId });
   if (headUpdate.kind === "refused") {
     if (wrote.row) await rollBackCredential(store, rowKey);
@@ -74,6 +76,7 @@ async function recordOnce(store: LedgerStore, entry: CredentialEntry, wrote: { r
   // Only a row that this call created may be rolled back. Other bearers use an existing row, and a takeover or
   // retirement will find and revoke it anyway.
   wrote.row ||= found === undefined;
+  // Rewrite the gate with the same value. This fails if the gate has changed since it was read.
   await store.cas("auth", gateKey, gate.value, gate.revision);
   if (headUpdate.kind === "move" && head !== undefined) {
     await store.cas("records", ledgerKey.head(entry.principal), headUpdate.row, head.revision);

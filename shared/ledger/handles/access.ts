@@ -10,7 +10,7 @@ import { readDelegations } from "../delegations.ts";
 import { readRow } from "../store.ts";
 import { type Verifier, verifyChain } from "./verify.ts";
 
-/** `source` is `handle.<keyId>.<id>`. */
+/** Reads a stored handle's chain: the handle and those that it derives from. `source` is `handle.<keyId>.<id>`. */
 export async function readChain(ledger: Verifier["ledger"], source: string): Promise<Chain | undefined> {
   const [, keyId = "", id = ""] = source.split(".");
   return (await readRow(ledger, "records", recordKey("handle", { keyId, id }, "spec"), HandleRow))?.value.chain;
@@ -23,6 +23,7 @@ export async function hasRedeemedHandle(
   allows: (rights: Rights) => boolean,
 ): Promise<boolean> {
   for (const { source, holder } of await readDelegations(verifier.ledger, caller.uid)) {
+    // The list also has the handles that the caller issued to others.
     const chain = holder === caller.uid ? await readChain(verifier.ledger, source) : undefined;
     try {
       if (chain !== undefined && allows(await verifyChain(verifier, chain, caller))) return true;
@@ -42,6 +43,7 @@ export async function checkPresented(verifier: Verifier, request: PresentedHandl
       lent.endpoint === endpoint &&
       lent.command === command &&
       (lent.instanceId ?? instanceId) === instanceId &&
+      // Compares the mode and target as subject tokens.
       blockTokens(lent.target).join(".") === target.join("."),
   );
   if (!isAllowed) throw artifactRefused("not-lent", `the handle does not allow this use of ${endpoint} ${command}`);

@@ -103,6 +103,7 @@ async function assertCurrent(
   if (epoch !== undefined && head.processEpoch !== epoch) throw artifactRefused("expired", `${who} has restarted`);
 }
 
+/** Returns the part of `grants` that `lender`, the issuer of the chain's root handle, may currently lend. */
 export async function rightsOf(verifier: Verifier, lender: Caller, grants: readonly HandleGrant[]): Promise<Rights> {
   const { ledger } = verifier;
   const commandsOf = async ({ endpoint }: HandleGrant) =>

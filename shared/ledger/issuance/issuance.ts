@@ -124,13 +124,14 @@ async function issueOnce(store: LedgerStore, request: IssueRequest): Promise<Iss
   return evidence;
 }
 
-/** `readReservation` throws if a UID belongs to a separately managed service. Call this before any write (§13.1). */
+/** Throws if a source's UID is under service custody (`lifecycle/reservation.ts`). Call before any write (§13.1). */
 async function assertOrdinaryUids(store: LedgerStore, sources: readonly Source[]): Promise<void> {
   await Promise.all(
     sources.flatMap((source) => (source.kind === "lifecycle" ? [readReservation(store, source.uid)] : [])),
   );
 }
 
+/** Writes the accepted row. `token` is the credential's ID, and `evidence` is the digest of the evidence. */
 async function linkCredential(store: LedgerStore, ref: IssuedRef, token: string, evidence: string): Promise<void> {
   const row: AcceptedRow = { version: 1, token, ref, evidence };
   const { value } = await createOrRead(store, "accepted", issuedKey.accepted(token), AcceptedRow, row);

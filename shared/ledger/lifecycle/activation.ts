@@ -35,6 +35,7 @@ export type ActivationRequest = {
   readonly managerInstance: string;
   /** A UID chosen in advance, for example for a daemon or the first operator. Generated if omitted. */
   readonly uid?: string;
+  /** The random part of the reply inbox prefix. Generated if omitted. */
   readonly inboxNonce?: string;
   /** Epoch milliseconds. */
   readonly now: number;
@@ -54,7 +55,9 @@ export async function activate(
 ): Promise<ActivatedLifecycle> {
   const { owner, actor } = request.principal;
   const proposedUid = request.uid ?? generateLifecycleUid(request.random);
+  // Called only because it throws if the UID is reserved for a service (invariant 4).
   await readReservation(store, proposedUid);
+  // Record the intent. A retry reads the first attempt's row, and so reuses its UID and nonce.
   const staged = await createOrRead(store, "auth", ledgerKey.stage(request.opId), ActivationStage, {
     v: 1,
     opId: request.opId,

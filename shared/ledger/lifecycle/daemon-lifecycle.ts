@@ -14,6 +14,7 @@ export type Holder = { readonly principal: Principal; readonly uid: string };
 const DAEMONS = [...DAEMON_NAMES, "ledger", "auth_ledger"] as const;
 export type DaemonActor = (typeof DAEMONS)[number];
 
+/** `secret` is the key from which the space's owner tokens are derived. */
 export function daemonPrincipal(secret: Uint8Array, space: string, actor: DaemonActor | EndpointName): Principal {
   return principal(systemOwner(secret, space), actor);
 }
@@ -36,6 +37,7 @@ export async function activateSelf(ledger: LedgerStore, { principal: who, uid }:
       now: Date.now(),
       random: randomBytes,
     },
+    // No resources, such as consumers or an ACL row, are created for these lifecycles.
     () => Promise.resolve(),
   );
 }

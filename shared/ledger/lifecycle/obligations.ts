@@ -1,6 +1,7 @@
 /**
  * Keeps a lifecycle from finishing its retirement while work for it is pending (§13.8). Each piece of work is recorded
- * in a row called an obligation. This file handles only the kind `self`: one KV write to the records bucket.
+ * in a row called an obligation. Its `decision` field is the kind of work. This file can complete only the kind `self`:
+ * one KV write to the records bucket.
  *
  * An obligation starts as `provisional`. It then becomes either `rejected`, or `accepted` and, once the KV write is
  * done, `terminal`. Retirement marks the lifecycle's head, then settles (completes or rejects) each obligation. `admit`
@@ -33,7 +34,10 @@ type PendingWrite = Omit<
   "v" | "state" | "mappingRevision" | "policyRevision"
 >;
 
-/** Creates a `provisional` obligation. Throws `expired` if the lifecycle is not active or starts retiring meanwhile. */
+/**
+ * Creates a `provisional` obligation for the actor `target`, whose lifecycle UID is `name.target`. Throws `expired` if
+ * that lifecycle is not active or starts retiring meanwhile.
+ */
 export async function admit(
   store: LedgerStore,
   name: ObligationName,

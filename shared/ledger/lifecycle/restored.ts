@@ -48,8 +48,9 @@ export async function adoptRestored(
       next: "retry with the original arguments",
     });
   }
-  // The placeholder is gone, so another credential has adopted it.
+  // The placeholder is the root credential ID of epoch 1. Any other ID means that another credential has adopted it.
   if (acl.value.credential !== rootCredentialId(uid, 1)) return undefined;
+  // The new credential would have no inbox.
   if (!row.durables) {
     throw new CotalError(ErrorCode.FailedPrecondition, `${who.actor} was an agent when its backup was taken`, {
       outcome: Outcome.NotExecuted,

@@ -44,7 +44,8 @@ export const managedRetirementOpId = (lifecycleUid: string): string => `retire-$
 
 /**
  * The first phase. Throws `not-found` if the alias is unknown or retired. If `expectedUid` is given and is not the
- * current lifecycle, throws `conflict`, so that a delayed request cannot retire a successor (§13.1).
+ * current lifecycle, throws `conflict`, so that a delayed request cannot retire a successor (§13.1). If a retirement
+ * has already begun, this resumes it and returns its operation ID in place of `newOpId`.
  */
 export async function beginRetirement(
   store: LedgerStore,
@@ -118,7 +119,7 @@ export async function completeRetirement(
   // A mint that raced with the freeze may have crashed before revoking its row. Its credential was never handed out.
   await revokeFamily(store, uid);
   await retireBySource(store, { kind: "lifecycle", ...principal, uid }, opId);
-  // Settle admitted work before recording the final stream positions (§13.8).
+  // Settle the work that endpoints accepted for the actor before recording the final stream positions (§13.8).
   const retiringHead = { key: ledgerKey.head(principal), revision: head.revision };
   await drainObligations(store, uid, retiringHead, settle);
   await createOrRead(store, "records", ledgerKey.frontier(uid), FrontierRow, { lifecycleUid: uid, opId, streams });

@@ -3,7 +3,7 @@
  * whether it is still alive.
  *
  * Invariants
- * 1. The row is written before the gate is frozen or the takeover is resumed, and always under that operation's ID.
+ * 1. The row is written before the gate is frozen or the takeover is resumed, and is keyed by the takeover's `opId`.
  * 2. The row alone says nothing about liveness. Only the servers can confirm that its connections are gone.
  */
 import type { ConnectionTuple } from "../../protocol/ledger/actor-rows.ts";
@@ -20,7 +20,7 @@ export async function stageTakeover(
   { principal: { owner, actor }, uid, opId, fromEpoch }: Takeover,
   executor: Executor,
 ): Promise<void> {
-  // Reject a UID that is reserved for a service before the first write.
+  // Throws, before anything is written, if the UID belongs to a separately managed service (`reservation.ts`).
   await readReservation(store, uid);
   const key = ledgerKey.takeoverStage(opId);
   const stage: TakeoverStage = { v: 1, opId, owner, actor, lifecycleUid: uid, fromEpoch, executor };

@@ -2,7 +2,8 @@
  * A takeover revokes everything issued in a lifecycle's epoch and starts the next epoch under the same UID (§13.1).
  *
  * Steps: freeze the gate, revoke every credential, call `barrier`, write the new epoch and operation ID to the head in
- * one compare-and-set, then reopen the gate. New credentials can be recorded only after that.
+ * one compare-and-set, then reopen the gate. New credentials can be recorded only after that. The caller supplies
+ * `barrier`, which must confirm that the revoked credentials have no connections left.
  *
  * Invariants
  * 1. The epoch advances only when no old credential is usable or connected. Until then `barrier` throws and the gate
@@ -39,7 +40,7 @@ export async function takeOver(
   { principal, uid, opId, fromEpoch }: Takeover,
   barrier: (revoked: readonly CredentialRow[]) => Promise<void>,
 ): Promise<number> {
-  // Throws if the UID is reserved for a service.
+  // Called only because it throws for a UID under service custody (see `reservation.ts`).
   await readReservation(store, uid);
   const op = { opId, kind: "takeover" } as const;
   const step = { kind: "takeover", lifecycleUid: uid, opId, fromEpoch } as const;

@@ -3,7 +3,7 @@
  *
  * The auth callout rejects a revoked credential at once, so the barrier only has to close its connections. A JWT that
  * the broker accepts directly, as in a static space, cannot be revoked by any daemon. The barrier throws until it has
- * expired, unless its holder reported a clean stop. A new instance can register without waiting.
+ * expired, unless its holder reported a clean stop. An instance with a new ID can register without waiting.
  */
 import { CotalError, ErrorCode, Outcome, RETRY_AFTER } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../protocol/base/principals.ts";

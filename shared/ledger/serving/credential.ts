@@ -45,7 +45,7 @@ export async function recordServeCredential(
     state: "active",
     exp: expires,
   };
-  // Only the key that started this epoch may get a new row. An existing row can only have its expiry extended.
+  // Only the user nkey that started this epoch may get a new row. An existing row can only have its expiry extended.
   if (found === undefined && !(await startedCurrentEpoch(deps, gate.value, request)))
     throw instanceReplacedError(endpoint, instanceId);
   if (found === undefined) await ledger.create("auth", rowKey, row);

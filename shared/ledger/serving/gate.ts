@@ -1,6 +1,7 @@
 /**
  * Freezes an endpoint instance's gate while a process registers the instance or takes it over, and opens it afterwards
  * (§13.1). No credential can be issued for the instance in between. A frozen gate stores the operation that froze it.
+ * That operation is an `activation` (the instance's first registration), a `takeover` or a `retirement`.
  *
  * Invariants
  * 1. If another process froze the gate and never opened it, the caller first finishes that operation, without issuing a
@@ -166,6 +167,7 @@ export async function revokeAll(
   instanceId: string,
   { value: frozen, revision }: Row<EndpointGateRow>,
 ): Promise<EndpointCredentialRow[]> {
+  // The scan must see every row that was written before the gate was frozen.
   const after = { key: endpointKey.gate(endpoint, instanceId), revision };
   const family = endpointKey.credsOf(endpoint, instanceId);
   const rows = await ledger.scan({ bucket: "auth", family, after }, (key, found) => {

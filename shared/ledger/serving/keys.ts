@@ -8,6 +8,7 @@ import { type EndpointGateRow, ServingStage, endpointKey } from "../../protocol/
 import type { ServeCredentialRequest, ServingLedgerDeps } from "./types.ts";
 import { readRow } from "../store.ts";
 
+// The operation IDs of a first registration and of a takeover.
 export const instanceActivationId = (userKey: string): string => `serve-${userKey}`;
 export const instanceTakeoverId = (userKey: string): string => `take-${userKey}`;
 

@@ -1,5 +1,7 @@
 /**
  * Records which actor hosts an endpoint instance, so that revoking the actor also shuts out the instance (§13.1).
+ * There are two rows: the login row describes the instance's latest credential, and an index row lists the instance
+ * under its host.
  *
  * Invariants
  * 1. The rows are written before the credential row, and authorise nothing without it.
@@ -30,7 +32,7 @@ type Admission = "direct" | "callout";
 export const readLogin = (ledger: LedgerStore, instanceId: string) =>
   readRow(ledger, "auth", loginKey.instance(instanceId), InstanceLoginRow);
 
-/** Throws `expired` unless the key started the instance's current epoch. */
+/** Throws `expired` unless `login.userKey` started the instance's current epoch. */
 export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   await retryOnConflict(MAX_ATTEMPTS, () => writeRows(ledger, login, admission));
   // An instance that needs no host is listed as its own, and has no host gate to check.
@@ -42,7 +44,7 @@ export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, adm
 async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   const { endpoint, instanceId, userKey, host } = login;
   const indexKey = loginKey.hosted(host.uid, instanceId);
-  // Read the login before the gate, so that the compare-and-set cannot overwrite a successor's row.
+  // Read the login before the instance's gate, so that the compare-and-set cannot overwrite a successor's row.
   const found = await readLogin(ledger, instanceId);
   const [gate, credential, head, index] = await Promise.all([
     readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow),
@@ -56,6 +58,7 @@ async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: A
     throw instanceReplacedError(endpoint, instanceId);
   }
   const expires = Math.max(login.expires, previous?.expires ?? 0);
+  // A JWT that was issued to this key earlier and bypasses the callout stays usable until it expires.
   const earlierDirect = credential === undefined ? 0 : directExpiry(credential.value, previous);
   const row: InstanceLoginRow = {
     v: 1,

@@ -1,6 +1,6 @@
 /**
  * The ledger operations behind endpoint registration (§13.1): name ownership, instance gates (`gate.ts`) and instance
- * credentials (`credential.ts`).
+ * credentials (`credential.ts`). "Serving" here means serving an endpoint, not the HTTP feature of that name.
  *
  * A first registration records its intent, reserves an instance ID and creates the gate frozen. A takeover freezes the
  * existing gate, revokes every credential and checks that the old process is gone (`barrier.ts`). In both cases the
@@ -10,8 +10,8 @@
  * Invariants
  * 1. A name has one permanent owner (§13.2). Instance IDs are generated here, reserved like lifecycle UIDs and never
  *    reused.
- * 2. The operation ID comes from the caller's user key, so retries are idempotent. If two processes take over one
- *    instance at once, the last one serves and the other is rejected.
+ * 2. The operation ID is derived from the caller's public nkey (`userKey`), so retries are idempotent. If two processes
+ *    take over one instance at once, the last one serves and the other is rejected.
  */
 import { retryOnConflict } from "../../broker/errors.ts";
 import { canonicalDigest } from "../../protocol/base/canonical.ts";

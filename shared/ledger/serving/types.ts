@@ -1,4 +1,7 @@
-/** The ledger interface for endpoint registration, and its dependencies (§13.1). */
+/**
+ * The ledger interface for endpoint registration, and its dependencies (§13.1). "Serving" here means running an
+ * endpoint instance, not signed commands over HTTP.
+ */
 import type { Principal, RandomBytes } from "../../protocol/base/principals.ts";
 import type { AuthorityFamily, EndpointCredentialRow } from "../../protocol/ledger/endpoint-rows.ts";
 import type { InstanceLoginRow } from "../../protocol/ledger/login-rows.ts";
@@ -40,6 +43,7 @@ export type BeginRequest = {
 /** An instance whose gate stays frozen until its registration is written. */
 export type PendingRegistration = {
   readonly instanceId: string;
+  /** Identifies the operation that froze the gate. Only that operation may open it. */
   readonly opId: string;
   /** The epoch that `open` will set. */
   readonly epoch: number;
@@ -63,6 +67,7 @@ export type ServingLedger = {
   readonly assign: (request: AssignRequest) => Promise<void>;
   /** Freezes the instance's gate. Throws `permission-denied` unless the caller owns the name. */
   readonly begin: (request: BeginRequest) => Promise<PendingRegistration>;
+  /** Opens the gate that `begin` froze. `registrationRevision` is the KV revision of the instance's spec row. */
   readonly open: (request: OpenRequest) => Promise<void>;
   /** Records the instance's credential. Throws `expired` if the epoch is not current. */
   readonly enter: (request: ServeCredentialRequest) => Promise<void>;

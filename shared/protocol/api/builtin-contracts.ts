@@ -54,7 +54,7 @@ const compiled = new Map<BuiltinEndpoint, Contract>();
 export function builtinContract(endpoint: BuiltinEndpoint): Contract {
   const cached = compiled.get(endpoint);
   if (cached !== undefined) return cached;
-  // A unit test checks that these schemas compile, so daemons need not do it at every start.
+  // A unit test checks that these schemas compile, so daemons need not verify that at every start.
   const contract = compileContract(CLUSTERS[endpoint]);
   compiled.set(endpoint, contract);
   return contract;

@@ -16,6 +16,7 @@ export const MAX_PROMPT_LENGTH = 8000;
 export const LATEST_DEADLINE = Date.UTC(2200, 0);
 
 const endpoint = z.string().refine(isEndpointName, "not an endpoint name");
+/** A checkpoint's ID within its endpoint. The endpoint chooses it. */
 const token = z.string().regex(ID_TOKEN);
 const count = z.int().nonnegative();
 const deadline = count.max(LATEST_DEADLINE);
@@ -33,7 +34,7 @@ export const ApprovalRequest = z.strictObject({
   prompt: z.string().min(1).max(MAX_CHECKPOINT_BYTES),
   /** The owner token of the person on whose behalf the work runs. */
   owner: z.string().regex(OWNER_TOKEN),
-  /** Who else may answer: an owner token or `owner.actor`. An actor name refers to one of the owner's actors. */
+  /** Who else may answer: an owner token, `owner.actor`, or the bare name of one of `owner`'s actors. */
   approver: z
     .string()
     .refine((text) => PRINCIPAL_TOKEN.test(text) || isPrincipal(text), "expected an owner, an actor or owner.actor")
@@ -75,6 +76,7 @@ export const Checkpoint = z.object({
   createdAt: count,
   ...CheckpointTerms.shape,
   settledAt: count.optional(),
+  /** The accepted answer. `id` is derived from its content, and `by` is who gave it, as `owner.actor`. */
   answer: CheckpointResponse.omit({ deny: true }).extend({ id: token, by: z.string() }).optional(),
 });
 export type Checkpoint = z.infer<typeof Checkpoint>;

@@ -72,7 +72,7 @@ export type AnycastTakesAnswer = z.infer<typeof AnycastTakesAnswer>;
 /** Creates a durable membership for the caller (§7). `channel` is a concrete channel or a family such as `team.>`. */
 export const DurableJoinArgs = z.looseObject({
   channel: membership,
-  /** The last CHAT sequence, read before subscribing (§7). Later posts must be delivered. */
+  /** The last sequence of the stream of posts, read before subscribing (§7). Later posts must be delivered. */
   cursor: count,
 });
 export type DurableJoinArgs = z.infer<typeof DurableJoinArgs>;
@@ -136,7 +136,7 @@ export const MembersArgs = z.strictObject({
 });
 export type MembersArgs = z.infer<typeof MembersArgs>;
 
-/** A principal's patterns that match the channel, at most `MAX_SHOWN_PATTERNS` per list. */
+/** From the membership feed: a principal's patterns that match the channel, up to `MAX_SHOWN_PATTERNS` per list. */
 export const FeedMember = z.looseObject({
   id: z.string(),
   /** Current subscriptions. */
@@ -203,6 +203,7 @@ export const MAX_PAGE_COPIES = 1000;
 const CopyCursor = z.strictObject({ seq: count.min(1), timeMs: count });
 export type CopyCursor = z.infer<typeof CopyCursor>;
 
+/** Reads a page of the caller's copies of posts. The SDK uses this to catch up on a backlog. */
 export const DurablePageArgs = z.strictObject({
   /** The sequence at which the first page starts. It stays the same for later pages. */
   from: count.min(1),
@@ -214,6 +215,7 @@ export const DurablePageArgs = z.strictObject({
 });
 export type DurablePageArgs = z.infer<typeof DurablePageArgs>;
 
+/** `seq` and `timeMs` identify the copy. `sourceSubject` and `sourceSeq` are those of the original post. */
 export type PagedCopy = [seq: number, timeMs: number, sourceSubject: string, sourceSeq: number, payload: string];
 export const DurablePageAnswer = z.looseObject({
   copies: z.array(z.tuple([z.number(), z.number(), z.string(), z.number(), z.string()])),

@@ -15,7 +15,7 @@ const count = z.int().nonnegative();
 const sequence = z.int().min(1).max(Number.MAX_SAFE_INTEGER);
 const time = z.number();
 
-/** A part of a member's inbox: direct messages, channel copies, or the role's shared queue. */
+/** A part of a member's inbox: direct messages, copies of channel posts (`durable`), or the role's shared queue. */
 export const Tier = z.enum(["dm", "durable", "role"]);
 export type Tier = z.infer<typeof Tier>;
 
@@ -52,14 +52,14 @@ export const MemberPending = z.looseObject({
 });
 export type MemberPending = z.infer<typeof MemberPending>;
 
-/** Fan-out progress, as CHAT sequences. Posts after `copied`, up to `stored`, are not yet copied to members. */
+/** Fan-out progress, as sequences of the posts' stream. Those after `copied`, up to `stored`, are not yet copied. */
 export const FanoutState = z.looseObject({ stored: count, copied: count });
 export type FanoutState = z.infer<typeof FanoutState>;
 
 export const OmittedRoles = z.looseObject({ roles: count, whole: z.boolean() });
 export type OmittedRoles = z.infer<typeof OmittedRoles>;
 
-/** Selects one principal, or all if `of` is omitted. Pages follow the write order of the read ACLs. */
+/** Selects one principal, or all if `of` is omitted. Members are listed in the write order of their ACL rows. */
 export const PendingArgs = z.strictObject({
   of: z.strictObject({ owner: token, actor: token }).optional(),
   cursor: count.optional(),
@@ -132,7 +132,7 @@ export const Recipient = z.looseObject({
   lifecycle: z.string(),
   name: z.string().optional(),
   state: RecipientState,
-  /** Whether the copy is due to membership or a mention. Absent for a direct message. */
+  /** Whether the copy is due to membership (`durable`) or a mention. Absent for a direct message. */
   why: z.enum(["durable", "mention"]).optional(),
   /** When the recipient's copy was written. */
   copiedAt: time.optional(),

@@ -35,7 +35,7 @@ export type ExchangeAuthentication =
   | { readonly idToken: string; readonly secret?: undefined }
   | { readonly owner: string; readonly secret: string; readonly idToken?: undefined };
 
-/** The requested view and its parameters (§10). `hex` is the SHA-256 of the agent transcript to upload to a manager. */
+/** The requested view, which is a permission profile other than the default, and its parameters (§10). */
 export type AskedView =
   | { readonly view?: undefined }
   | { readonly view: (typeof PLAIN_VIEWS)[number] }
@@ -44,6 +44,7 @@ export type AskedView =
   | { readonly view: typeof View.SessionCaller; readonly sessionGrant: PresentedGrant }
   | {
       readonly view: typeof View.TransferWriter;
+      /** The manager to upload an agent's transcript to, and the transcript's SHA-256. */
       readonly transferWriter: { readonly instanceId: string; readonly hex: string };
     };
 
@@ -53,7 +54,7 @@ export type AgentView = Extract<AskedView, { view?: undefined | typeof View.Mana
 export type ExchangeRequest = { readonly space: string; readonly actor: string } & ExchangeAuthentication & AskedView;
 
 export const ExchangeAnswer = z.looseObject({
-  /** Secret. */
+  /** The token with which to connect to the broker. Keep it secret. */
   bearer: CompactToken,
   /** Unix seconds. */
   expiresAt: z.int().positive(),
@@ -81,6 +82,7 @@ export const RATE_LIMITED = "RATE_LIMITED";
 export const ExchangeRateLimitBody = z.looseObject({
   code: z.literal(RATE_LIMITED),
   retryAfterSeconds: z.int().min(1).max(86_400),
+  /** Whose rate limit was exceeded. */
   limit: z.enum(["actor", "owner"]).optional(),
 });
 
@@ -110,7 +112,7 @@ export const SignInAnswer = z.looseObject({
   redirectPort: z.number().int().min(1).max(65_535).optional(),
   /** The OAuth `prompt` parameter, or `omit`. */
   prompt: z.string().max(64).optional(),
-  /** For providers that require one of public clients. It is not confidential. */
+  /** Some providers require a client secret even from public OAuth clients. It is not confidential. */
   clientSecret: z.string().max(512).optional(),
   /** Set, on the loopback exchange only, if every user of the issuer can create actors. */
   unrestricted: z.boolean().optional(),

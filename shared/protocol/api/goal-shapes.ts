@@ -17,7 +17,7 @@ export const GoalStatus = z.object({
   decidedAt: count,
   /** Absent if the submission was rejected. */
   command: z.string().optional(),
-  /** Present for an accepted action. The SDK uses `id` for it. */
+  /** Present for an accepted action. It equals `id` if the SDK submitted the action. */
   goalId: z.string().optional(),
   /** How many times the handler was started. */
   attempt: count.optional(),

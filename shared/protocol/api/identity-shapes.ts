@@ -63,7 +63,10 @@ export type AdmittedRun = z.infer<typeof AdmittedRun>;
 export const RunRef = z.strictObject({ runId });
 export type RunRef = z.infer<typeof RunRef>;
 
-/** Requests a run's credential: for its journal if `takeoverId` is set, otherwise to act in the front account. */
+/**
+ * Requests a run's credential: for its journal if `takeoverId` is set, otherwise to act in the front account.
+ * `takeoverId` is part of the name of the consumer with which the driver replays the journal.
+ */
 export const RunLoginArgs = z.strictObject({ ...user, runId, takeoverId: runId.optional() });
 export type RunLoginArgs = z.infer<typeof RunLoginArgs>;
 export const RunLoginAnswer = z.looseObject({ ...issuedJwt, ...LifecycleRef.shape });

@@ -1,4 +1,7 @@
-/** Contract of the `manager` endpoint. Any manager answers for all managers. `shared/grants` defines who may call. */
+/**
+ * Contract of the `manager` endpoint. The manager that receives a request forwards it to other managers as needed,
+ * with the command `peer`. `shared/grants` defines who may call.
+ */
 import { defineCluster } from "../contract/declare.ts";
 import * as shape from "./manager-shapes.ts";
 

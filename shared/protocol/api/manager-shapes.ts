@@ -23,6 +23,7 @@ export const SpawnArgs = z.strictObject({
   name: token.optional(),
   role: z.string().regex(ROLE_TOKEN).optional(),
   model: line.optional(),
+  /** The model's reasoning level, if the agent program offers one. */
   variant: line.optional(),
   /** More channels to join, with permission to read and post. */
   join: z.array(channel).max(32).optional(),
@@ -150,6 +151,7 @@ export const TurnArgs = z.strictObject({
   timeoutMs: count.optional(),
 });
 export type TurnArgs = z.infer<typeof TurnArgs>;
+/** How the agent ended its turn. For a `handoff`, `to` names the agent that should continue. */
 export const TurnResult = z.object({
   status: z.enum(["done", "blocked", "handoff"]),
   to: z.string().optional(),
@@ -160,6 +162,7 @@ export type TurnResult = z.infer<typeof TurnResult>;
 export const AskArgs = TurnArgs.extend({
   /** The fields of the answer and their types. */
   schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
+  /** How many times to prompt the agent if it gives no answer, including the first. Default: 1. */
   attempts: count.min(1).max(100).optional(),
 });
 export type AskArgs = z.infer<typeof AskArgs>;
@@ -168,6 +171,7 @@ export type AskResult = z.infer<typeof AskResult>;
 
 /** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
 export const AGENT_FAILURE = "ai.cotal.agent.failure";
+/** `down`: the agent has ended, could not start or does not exist. `permit`: it has used up one of its `permits`. */
 export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy", "capacity"]);
 export type AgentFailure = z.infer<typeof AgentFailure>;
 
@@ -214,6 +218,7 @@ export const StatusAnswer = z.object({ managers: z.array(ManagerInfo), unreachab
 export type StatusAnswer = z.infer<typeof StatusAnswer>;
 
 export const ModelsAnswer = z.object({ models: z.array(z.object({ agent: z.string(), model: z.string() })) });
+/** Input and output of `resolve-cwd`, which resolves a directory within the manager's workspace. */
 export const CwdShape = z.strictObject({ cwd: z.string().min(1).max(4096) });
 
 /** A request from one manager to another. The manager's `host-api.ts` has the schemas of each operation. */

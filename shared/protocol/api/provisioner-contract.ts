@@ -25,7 +25,9 @@ export const PROVISIONER_CLUSTER = defineCluster({
     { name: "limits-preview", ...read, input: shape.LimitsSetArgs, output: shape.LimitsPreviewAnswer },
     { name: "groups-set", ...write, input: shape.GroupsSetArgs, output: shape.GroupsSetAnswer },
     { name: "check", ...read, input: shape.NoArgs, output: shape.CheckAnswer },
+    // Lets an endpoint look up a caller's capabilities. Unrelated to the views of the token exchange.
     { name: "caller-view", ...read, input: view.CallerViewArgs, output: view.CallerViewAnswer },
+    // Records a starting daemon's credentials in the ledger.
     { name: "daemon-enter", ...write, input: DaemonEnterArgs, output: DaemonEnterAnswer },
     { name: "daemon-credential", ...write, input: DaemonCredentialArgs, output: DaemonCredentialAnswer },
     { name: "register", ...write, input: shape.RegisterArgs, output: shape.RegisterAnswer },

@@ -23,6 +23,7 @@ export const MintArgs = z.strictObject({
   actor: z.string().regex(PRINCIPAL_TOKEN),
   name: z.string(),
   userKey: z.string().regex(USER_NKEY),
+  /** Only the default for `allowSubscribe`, the read list. If both are given, the read list must cover this one. */
   subscribe: z.array(pattern).max(500).optional(),
   allowSubscribe: z.array(pattern).max(500).optional(),
   allowPublish: z.array(pattern).max(500).optional(),
@@ -44,7 +45,7 @@ export const DeprovisionArgs = z.strictObject({
   owner: z.string().regex(OWNER_LABEL),
   actor: z.string().regex(PRINCIPAL_TOKEN),
 });
-/** `users` lists the keys to revoke at the broker before calling `deprovision-complete`. */
+/** The caller revokes the keys in `users` at the broker, then calls `deprovision-complete` with `uid` and `opId`. */
 export const DeprovisionAnswer = z.looseObject({
   /** `owner.actor`, with the owner's token. */
   principal: z.string(),
@@ -95,6 +96,7 @@ export const LimitsSetArgs = z.strictObject({
   maxPerSubject: z.number().nullable().optional(),
 });
 
+/** Sets the number of member groups, each of which has one fan-out writer. */
 export const GroupsSetArgs = z.strictObject({ groups: groupCount });
 /** The new and previous group counts. The delivery service applies the change. */
 export const GroupsSetAnswer = z.looseObject({ wanted: groupCount, before: groupCount });

@@ -37,7 +37,7 @@ export const RosterAnswer = z.looseObject({
 /** Requests a channel's settings and the sequence that separates history from new posts for a joining client (§7). */
 export const FrontierArgs = z.looseObject({ channel: pattern });
 export const FrontierAnswer = z.looseObject({
-  /** Last sequence of CHAT. */
+  /** Last sequence of the CHAT stream, which stores the posts of all channels. */
   frontier: sequence,
   config: ChannelConfig.optional(),
   defaults: ChannelDefaults,
@@ -59,6 +59,7 @@ export const StoredMessage = z.looseObject({
   subject: z.string(),
   /** UTF-8 text of the payload as it was published. */
   data: z.string(),
+  /** Header names only, without their values. */
   headers: z.array(z.string()).optional(),
 });
 export const HistoryAnswer = z.looseObject({
@@ -109,7 +110,7 @@ export const EndpointsAnswer = z.looseObject({
   cursor: sequence.optional(),
 });
 
-/** Requests a page of raw records of a kind that all members may read. */
+/** Requests a page of raw records of a kind that every client may read. */
 export const RecordsArgs = z.strictObject({ kind: z.enum(MEMBER_KINDS), cursor: sequence.optional() });
 export const RecordsAnswer = z.looseObject({
   /** `revision` can be used for compare-and-set. `value` is `null` if it is invalid JSON or nested too deeply. */

@@ -10,7 +10,7 @@ export const RecipientsArgs = z.union([
   z.strictObject({ kind: z.literal("chat"), channel: z.string().refine(isChannel, "not a concrete channel") }),
   z.strictObject({ kind: z.literal("dm"), to: principalId }),
   z.strictObject({ kind: z.literal("ask"), role: z.string().regex(ROLE_TOKEN) }),
-  /** Finds actors of the caller's own owner by actor token or granted name. */
+  /** Finds actors of the caller's own owner, by the `ACTOR` part of their address or the name in their grant. */
   z.strictObject({ kind: z.literal("name"), name: z.string().min(1).max(MAX_NAME_LENGTH) }),
 ]);
 export type RecipientsArgs = z.infer<typeof RecipientsArgs>;

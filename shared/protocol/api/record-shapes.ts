@@ -58,7 +58,7 @@ export const WatchedEvent = z.object({
   ...CallingInstance.shape,
   event: z.string(),
   data: z.unknown(),
-  /** The stream sequence. Pass it as `after` to continue from here. */
+  /** The stream sequence. To continue from here, pass it as the SDK's `after` option (`cursor` in `WatchArgs`). */
   seq: count,
   /** When the broker stored it, in epoch milliseconds. */
   at: count,

@@ -7,7 +7,7 @@
 /** An owner or actor (§2). Invalid tokens are rejected, never sanitised. `-` is reserved as a separator. */
 export const PRINCIPAL_TOKEN = /^[A-Za-z0-9_]{1,64}$/;
 
-/** A well-formed owner token (§2): the derived form of an authenticated space, or `local`. */
+/** A well-formed owner token (§2): `u_…`, derived by HMAC with the space's secret, or `local`. */
 export const OWNER_TOKEN = /^(?:local|u_[a-z2-7]{26})$/;
 
 /** A derived owner token only; `local` belongs to open spaces (§2). */

@@ -36,7 +36,7 @@ export const Header = {
   ServerXkey: "Nats-Server-Xkey",
   /** Describes the sender of a message that crossed a service import. */
   RequestInfo: "Nats-Request-Info",
-  /** The DLV stream's per-subject limit at the time a copy was written (§8). */
+  /** The per-subject message limit of the stream of copies (DLV) at the time a copy was written (§8). */
   DeliveryLimit: "Cotal-Delivery-Limit",
   /** Channel copies: the original post's subject and CHAT sequence, and the reason for the copy. */
   SourceSubject: "Cotal-Source-Subject",

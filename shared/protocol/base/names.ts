@@ -98,7 +98,7 @@ export function roleDurable(role: string): string {
   return `svc_${role}`;
 }
 
-/** `recw_<space>-<kind>`: the provisioner's consumer of status reports from endpoint instances. */
+/** `recw_<space>-<kind>`: the provisioner's consumer of endpoint instances' status reports (record kind `svc`). */
 export function recordWriterDurable(space: string, kind: "svc"): string {
   if (!SPACE_TOKEN.test(space)) throw badRequest("not a space name", "use 1 to 32 letters, digits, _ or -");
   return `recw_${space}-${kind}`;

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. Invalid tokens are rejected, never rewritten, so two inputs cannot map to one identity.
- * 2. Subjects, `from.id`, `card.id` and presence keys use the dot form. Consumer names use the dash form.
+ * 2. Subjects, a message's `from.id`, and presence keys and cards (`card.id`) use the dot form, `owner.actor`. Consumer
+ *    names use the dash form, `owner-actor`.
  * 3. A connection's nkey is never a principal.
  */
 import { INBOX_NONCE, LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN } from "./grammar.ts";
@@ -60,7 +61,7 @@ export function samePrincipal(a: Principal, b: Principal): boolean {
   return a.owner === b.owner && a.actor === b.actor;
 }
 
-/** Whether the owner token is well formed. Messages from any other owner must not be shown (§3). */
+/** Whether the owner is `local` or a well-formed `u_…` token. Messages from other owners must not be shown (§3). */
 export function isOwnerToken(owner: string): boolean {
   return OWNER_TOKEN.test(owner);
 }

@@ -89,7 +89,9 @@ function groupToken(group: number): number {
 
 /**
  * Subject builders for one space. They throw `bad-request` on an invalid token. `live…` subjects carry liveness probes,
- * `dlv…` members' copies of posts, `ep…` endpoint traffic and `wfj…` workflow journals.
+ * `dlv…` members' copies of posts, `ep…` endpoint traffic (listed in `../endpoint/planes.ts`), `wfj…` workflow journals
+ * and `srv…` Serving's commands and outcomes. `take…` subjects carry holders' claims on role requests. A name that ends
+ * in `Serve` is the subscription of the service that answers.
  */
 export function spaceSubjects(space: string) {
   const prefix = `${ROOT}.${spaceToken(space)}`;
@@ -133,7 +135,10 @@ export function spaceSubjects(space: string) {
     dlvAll: `${prefix}.dlv.>`,
     /** Stores how far fan-out has got for one member group. */
     dlvMarker: (group: number) => `${prefix}.dlvpos.${groupToken(group)}`,
-    /** Records the copies skipped for a block of posts. It shares the markers' prefix, so a backup sees no copy. */
+    /**
+     * Records the copies that fan-out skipped for a block of consecutive posts. It shares the markers' prefix, so that
+     * a backup does not mistake the record for a copy.
+     */
     dlvSkipped: (block: number) => `${prefix}.dlvpos.skipped_${block}`,
     dlvMarkers: `${prefix}.dlvpos.*`,
     /** A member's reports of the posts that it has handled live. */

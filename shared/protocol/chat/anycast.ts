@@ -5,7 +5,10 @@
 import { z } from "zod";
 import { MAX_NAME_LENGTH, NOT_ONE_LINE } from "../base/grammar.ts";
 
-/** Why a take was rejected. `gone`: nothing is stored at `seq`. `mismatch`: it is not this request. `busy`: retry. */
+/**
+ * Why a take was rejected. `gone`: nothing is stored at `seq`. `mismatch`: the take is malformed, names another holder,
+ * or does not describe the request at `seq`. `busy`: retry.
+ */
 export const TakeCode = z.enum(["cancelled", "taken", "gone", "mismatch", "busy"]);
 export type TakeCode = z.infer<typeof TakeCode>;
 
@@ -48,12 +51,14 @@ export const AnycastStatus = z.union([
     role: z.string(),
     taker: party,
     previous: party.optional(),
+    /** When it was taken, in epoch milliseconds. */
     at: z.number(),
   }),
   z.looseObject({
     state: z.literal("cancelled"),
     seq: sequence,
     role: z.string(),
+    /** How far deleting the cancelled request from the role's queue has got. */
     removal: z.enum(["pending", "deleted", "already-gone"]),
   }),
   z.looseObject({ state: z.literal("unknown"), seq: sequence }),

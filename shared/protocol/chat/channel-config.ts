@@ -9,7 +9,7 @@ import { REPLAY_WINDOW } from "../base/grammar.ts";
 import { isChannel } from "../base/channels.ts";
 import { badRequest } from "../base/errors.ts";
 
-/** Reserved registry keys for the channel defaults (§7) and the space settings. */
+/** Keys of the channel defaults (§7) and the space settings in the registry, the KV bucket of channel settings. */
 export const DEFAULTS_KEY = "=defaults";
 export const SPACE_KEY = "=space";
 

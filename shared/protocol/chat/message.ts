@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. Received bytes pass through `readDelivery` once, which returns a typed message or a rejection reason.
- * 2. Checks run in a fixed order: provenance headers, subject, JSON, sender, envelope.
+ * 2. Checks run in a fixed order: provenance headers, subject, JSON, sender, envelope. Provenance headers mean that the
+ *    message is the broker's reply to a stream read, whose subject the reader chose and may have forged.
  * 3. The delivery kind comes from the subject. Routing fields in the payload are advisory (§4).
  * 4. Validation costs about as much as JSON parsing, even for hostile input. It avoids Zod for that reason, and a
  *    property test checks it against the published schema.

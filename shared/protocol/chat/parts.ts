@@ -69,7 +69,7 @@ const CORE_KINDS: ReadonlyMap<string, readonly Field[]> = new Map([
   ],
 ]);
 
-/** Whether a received part is valid. Its message must already have passed `isBounded`. */
+/** Whether a received part is valid. Its message must already have passed `isBounded` in `canonical.ts`. */
 export function isPart(part: { readonly kind: string; readonly [name: string]: unknown }): boolean {
   const fields = CORE_KINDS.get(part.kind);
   if (fields === undefined) return REVERSE_DNS.test(part.kind);

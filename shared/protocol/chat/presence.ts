@@ -20,6 +20,7 @@ export const PROTOCOL_VERSION = "0.5";
 export const PresenceStatus = z.enum(["idle", "waiting", "working", "offline"]);
 export type PresenceStatus = z.infer<typeof PresenceStatus>;
 
+/** How willing an actor is to be interrupted, overall (`dnd` is "do not disturb") and per channel. */
 export const AttentionMode = z.enum(["open", "dnd", "focus"]);
 export const ChannelMode = z.enum(["quiet", "muted"]);
 
@@ -82,6 +83,7 @@ export const RESERVED_META_KEYS = [
 ] as const;
 
 export const RUNTIME_SOURCE = "endpoint-process";
+/** Identifies the process that publishes the presence, and when it started. */
 export const PresenceRuntime = z.looseObject({
   id: z.string(),
   startedAt: z.number(),

@@ -31,7 +31,7 @@ export type CompiledCommand = {
   readonly input: SchemaClosure;
   readonly output: SchemaClosure;
   readonly contractDigest: string;
-  /** Absent for built-in commands. */
+  /** Set by `compileUserContract` for an application's commands. Absent for built-in commands. */
   readonly isUserDefined?: boolean;
 };
 
@@ -46,11 +46,14 @@ export type Contract = {
   readonly schemas: ReadonlyMap<string, SchemaClosure>;
   /** Unique and sorted by digest. */
   readonly artifacts: readonly Artifact[];
-  /** Digests of the schemas that reject some values which the endpoint accepts. */
+  /** Digests of the schemas that may reject values which the endpoint accepts. Callers do not check against them. */
   readonly approximateSchemas?: readonly string[];
 };
 
-/** Compiles a contract. With `validators`, it also checks that every schema compiles and caches the results there. */
+/**
+ * Compiles a contract. With `validators`, it also checks that every schema compiles and caches the results there.
+ * `toClosure` converts a Zod schema to its published form; `isSubmitted` marks the input of a `journal` command.
+ */
 export function compileContract(
   declarations: readonly ClusterDeclaration[],
   validators?: Validators,

@@ -31,6 +31,7 @@ export type CommandDeclaration = {
   readonly modes?: readonly AuthzMode[];
   /** If set, callers need the capability `ENDPOINT:NAME`. Otherwise they need the capability `ENDPOINT`. */
   readonly capability?: string;
+  /** Annotations of the command, each named by a URN, such as a guard or a price. */
   readonly traits?: readonly TraitAttachment[];
   /** For `journal` commands only: `action` marks a long-running one, and `admissionCeiling` limits request size. */
   readonly action?: ActionMarker;

@@ -29,6 +29,7 @@ export const Urn = z.string().refine(isClusterUrn, "expected a cluster URN such 
 export const AdmissionCeiling = z.looseObject({
   maxBytes: count.min(1),
   maxDepth: count.min(1),
+  /** The total number of array elements and object members. */
   maxItems: count.min(1),
 });
 export type AdmissionCeiling = z.infer<typeof AdmissionCeiling>;

@@ -2,8 +2,8 @@
  * Resource limits for schemas. Servers and callers run schemas written by others, so every cost is bounded. Exceeding a
  * limit causes `contract-invalid`.
  *
- * The protocol defines the limits up to `compiled`. The rest are Cotal's own. They bound memory and the cost of one
- * pattern match, which a time budget cannot interrupt.
+ * The specification defines `documentBytes` through `compiled`. The rest are Cotal's own. They bound memory and the
+ * cost of one pattern match, which a time budget cannot interrupt.
  */
 import { CotalError, ErrorCode } from "../base/errors.ts";
 

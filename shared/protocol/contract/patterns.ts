@@ -8,7 +8,7 @@
  * Invariants
  * 1. An accepted pattern keeps its ECMA-262 meaning. Syntax that RE2 reads differently is rewritten first: `.`, `\s`,
  *    `[` or `\b` in a class, code units and named groups.
- * 2. A pattern's state cache is limited to `patternStates` bytes. Beyond that, matching continues uncached.
+ * 2. A pattern's state cache is limited to `SchemaLimit.patternStates` bytes. Beyond that, matching continues uncached.
  */
 import { RE2Set } from "re2js";
 import { SchemaLimit, contractInvalid } from "./limits.ts";
@@ -26,11 +26,12 @@ export function compilePattern(source: string): BoundedPattern {
   if (source.length > SchemaLimit.patternLength) {
     throw invalidPattern(source, `is longer than ${SchemaLimit.patternLength} characters`);
   }
+  // Leading lookaheads become separate expressions (conditions), each of which must match or must not (`expected`).
   const { ignoreCase, conditions } = readPattern(source);
   const cacheBytes = Math.floor(SchemaLimit.patternStates / conditions.length);
   let size = 0;
   const tests = conditions.map(({ source: part, expected }) => {
-    // RE2 checks the names of Unicode properties, some of which JavaScript spells differently.
+    // JavaScript spells some Unicode properties differently, so this check replaces each with `L`. RE2 checks them.
     if (!isValidSyntax(part.replace(/(\\[pP])\{[A-Za-z][\w=]*\}/g, "$1{L}"))) {
       throw invalidPattern(source, "is not a valid ECMA-262 regular expression");
     }

@@ -48,7 +48,7 @@ export async function resolveCommand(
     fetchSchema(command.inputDigest, fetch),
     fetchSchema(command.outputDigest, fetch),
   ]);
-  // Use the published document, so that unverified descriptor fields are dropped.
+  // Use the published document, so that unverified descriptor fields are dropped. The three below were verified.
   const { cluster, contractDigest, modes } = command;
   return {
     command: { ...published, cluster, contractDigest, ...(modes === undefined ? {} : { modes }) },
@@ -96,6 +96,7 @@ function matchesPublished(described: DescribedCommand, published: CommandDocumen
   );
 }
 
+/** `VOID`, the schema of an empty payload, is built in and needs no fetch. */
 async function fetchSchema(digest: string, fetch: FetchArtifact): Promise<SchemaClosure> {
   return digest === VOID.digest ? VOID : fetchSchemaClosure(digest, fetch);
 }

@@ -1,7 +1,7 @@
 /**
  * A trait is a named JSON value that a contract attaches to a command.
  *
- * The traits in `GovernedTrait` need approval: a trusted party signs a `GovernedAttachment` for that command and
+ * The traits in `GovernedTrait` need approval: the operator signs a `GovernedAttachment` for that command and
  * contract, and the command must not run without a valid, current one.
  */
 import { z } from "zod";

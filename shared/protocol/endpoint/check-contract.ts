@@ -13,7 +13,7 @@ export type CommandContract = {
   readonly class: DeliveryClass;
   /** Empty if the command takes no target. */
   readonly modes: readonly AuthzMode[];
-  /** Whether the command is long-running. Each request then names its run with a `goalId` (§13.6). */
+  /** Whether the command is an action. Each request then names its execution with a `goalId` (§13.6). */
   readonly action: boolean;
   readonly inputDigest: string;
   readonly outputDigest: string;
@@ -41,7 +41,7 @@ export function checkClass(request: RequestFrame, contract: CommandContract, tra
 
 /**
  * A request needs a deadline if it expects a reply or is stored first (`journal`). Only a stored request's deadline may
- * exceed `MAX_DEADLINE_MS`. A long-running command needs a `goalId`, and no other command may have one.
+ * exceed `MAX_DEADLINE_MS`. An action needs a `goalId`, and no other command may have one.
  */
 export function checkDeadlineAndGoalId(request: RequestFrame, contract: CommandContract): void {
   const { deadlineMs } = request;

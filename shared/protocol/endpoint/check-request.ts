@@ -35,6 +35,7 @@ export type CheckedRequest = {
    * `undefined` for an untargeted command.
    */
   readonly target: BodyTarget | undefined;
+  /** The digest of the request's `auth` field, if it has one. */
   readonly authDigest: string | undefined;
 };
 

@@ -65,11 +65,13 @@ export const EndpointRequest = z.looseObject({
   op: z.looseObject({
     endpoint: z.string(),
     command: z.string().regex(COMMAND_TOKEN),
+    /** Digests of the schemas that the caller expects. Required for every command except `describe`. */
     inputDigest: z.string().regex(DIGEST).optional(),
     outputDigest: z.string().regex(DIGEST).optional(),
   }),
   class: z.enum(DeliveryClass),
   replyExpected: z.boolean(),
+  /** Names one execution of an action. Other commands must omit it. */
   goalId: z.string().regex(ID_TOKEN).optional(),
   target: BodyTarget.optional(),
   bind: Bind.optional(),

@@ -73,6 +73,7 @@ const digest = text(DIGEST, "a digest, sha256: and 64 hex digits");
 
 /** How to validate, write and read each kind of token, by its name in §13.2. */
 const TOKENS = {
+  /** Where a request goes: to any one instance, to all instances, or to a named instance. */
   route: oneOf(["one", "all", "inst"]),
   endpoint: {
     write: endpointToken,
@@ -115,7 +116,9 @@ const TOKENS = {
     read: (token: string) => digest.read(`sha256:${token}`),
   },
   timer: oneOf(["schedule", "armed", "fire"]),
+  /** The direction in an attach session: `in` goes to the serving instance, and `out` to the caller. */
   side: oneOf(["in", "out"]),
+  /** A goal's stored facts: its result, and the `bind` that reserves its id for one submission. */
   fact: oneOf(["result", "bind"]),
 } as const;
 

@@ -2,6 +2,7 @@
  * Entry point for building and parsing endpoint request and reply subjects (§13.2). `planes.ts` covers all other
  * endpoint subjects. There are two rails (subject prefixes): `ep`, and `ep.v1` for callers with a `generation`.
  * A request's route selects the instances that receive it. Its target, if any, is the actor that the command acts on.
+ * A "grant" here is a subject pattern for a NATS permission, not an actor's grant.
  */
 import { Rail, type Caller, tailOf } from "./rails.ts";
 import { type Incarnation, replySubjectBuilder } from "./reply-subject.ts";
@@ -52,7 +53,7 @@ export function endpointSubjects(space: string) {
     replyTo: (from: Caller, nonce: string, endpoint?: string) => callerReplyFilter(space, from, nonce, endpoint),
     /** Subscribe grant for all of a caller's replies. The final `*` stands for the nonce and nothing after it. */
     replyGrant: (from: Caller) => callerReplyFilter(space, from),
-    /** Subscription that serves a command on the `one` route. It requires a queue group. */
+    /** Subscription that serves a command on the `one` route of the `ep` rail. It requires a queue group. */
     serveOne: (endpoint: string, command: string) =>
       commandRequestFilter(space, Rail.Legacy, { route: Route.One, endpoint, command }),
     serveInst: (endpoint: string, instanceId: string, command: string) =>
@@ -60,7 +61,7 @@ export function endpointSubjects(space: string) {
     /** All subscriptions needed to serve a command: the routes `one`, `all` and `inst`, on both rails. */
     serve: (endpoint: string, instanceId: string, command: string) =>
       serveSubscriptions(space, endpoint, instanceId, command),
-    /** Publish grant for replies from one instance and epoch. */
+    /** Publish grant for replies from one instance and epoch, on the `ep` rail. */
     serveReply: (endpoint: string, instanceId: string, epoch: number) =>
       serveReply(space, Rail.Legacy, endpoint, { instanceId, epoch }),
     /** `serveReply` for both rails. */

@@ -39,6 +39,7 @@ export type TargetBlock =
   | { readonly mode: OwnerMode; readonly owner: string }
   | { readonly mode: LifecycleMode; readonly owner: string; readonly actor: string; readonly uid: string };
 
+// A form writes and parses a fixed sequence of subject tokens, validating each.
 const OWNER = form("owner");
 const LIFECYCLE = form("owner", "actor", "uid");
 

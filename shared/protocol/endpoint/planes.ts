@@ -42,6 +42,7 @@ const TIMER = form("endpoint", "instanceId", "epoch", "timerId", "timer");
 const RECORD = form("endpoint", "instanceId", "epoch", "kind");
 const ARTIFACT = form("digest");
 const WORK = form("endpoint", "pool", "owner", "actor", "uid", "id");
+/** `side` is `in` from the caller to the instance, and `out` in the other direction. */
 const SESSION = form("endpoint", "sessionId", "epoch", "side");
 
 export function planeSubject(space: string, address: PlaneAddress): string {
@@ -141,7 +142,10 @@ function mapDefined<T, U>(fields: T | undefined, build: (fields: T) => U): U | u
   return fields === undefined ? undefined : build(fields);
 }
 
-/** Publish grants for one incarnation's events, timers and records. */
+/**
+ * The subjects on which one incarnation may publish events, timers and records. Of the three timer subjects, it gets
+ * only `schedule`: the provisioner stores the broker's schedule on `armed`, and the broker publishes on `fire`.
+ */
 export function planeGrants(space: string, publisher: Publisher): { event: string; timer: string; record: string } {
   const fields = EVENT.write(publisher);
   const grant = (plane: string, tail: readonly string[]) =>

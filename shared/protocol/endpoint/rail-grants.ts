@@ -102,6 +102,7 @@ export function serveSubscriptions(
 
 /** Publish grant for one incarnation's replies to any caller on one rail. */
 export function serveReply(space: string, rail: Rail, endpoint: string, { instanceId, epoch }: Incarnation): string {
+  // Owner, actor, UID and nonce. The versioned rail also has the caller's generation.
   const anyCallerAndNonce = rail === Rail.Versioned ? ["*", "*", "*", "*", "*"] : ["*", "*", "*", "*"];
   return joinSubject([
     ...railPrefix(space, rail),

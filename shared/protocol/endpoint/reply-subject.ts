@@ -20,7 +20,10 @@ export type EndpointReplySubject = CallTail & Responder;
 const REPLY = "reply";
 const RESPONDER = form("endpoint", "instanceId", "epoch");
 
-/** Returns a function that builds a request's reply subject, under the request's own rail (`ep` or `ep.v1`). */
+/**
+ * Returns a function that builds a request's reply subject, under the request's own rail: `ep.v1` if the caller's
+ * tokens include a generation, and otherwise `ep`.
+ */
 export function replySubjectBuilder(
   space: string,
   endpoint: string,
@@ -29,7 +32,7 @@ export function replySubjectBuilder(
   const responder = RESPONDER.write({ endpoint, instanceId, epoch });
   const prefix = (rail: Rail): string => [...railPrefix(space, rail), REPLY, ...responder].join(".");
   const prefixes = { [Rail.Legacy]: prefix(Rail.Legacy), [Rail.Versioned]: prefix(Rail.Versioned) };
-  // Requests tend to come in runs from one caller, whose tokens need validating only once.
+  // Consecutive requests tend to come from one caller, whose tokens need validating only once.
   let last: { readonly caller: CallerTail; readonly prefix: string } | undefined;
   return (request) => {
     if (last === undefined || !isSameCaller(last.caller, request)) {

@@ -1,6 +1,7 @@
 /**
  * Builds and parses request subjects (§13.2):
  * `cotal.<space>.ep[.v1].<route>.<endpoint>[.<instanceId>].<command>[.<target>].<caller>.<nonce>`.
+ * `<target>` (`modes.ts`) and `<caller>` (`rails.ts`) can each be several tokens. `rails.ts` also explains `.v1`.
  *
  * Invariants
  * 1. Parsing exactly reverses building. Any other subject identifies no caller, so its message is dropped.

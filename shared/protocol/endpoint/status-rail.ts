@@ -26,6 +26,7 @@ export type StatusSource = { readonly endpoint: string; readonly instanceId: str
 /** The body of a report. The record writer adds the epoch and sequence. */
 export const StatusReport = z.looseObject({
   state: RegistrationStatus.shape.state,
+  /** The KV revision of the instance's registration (its `spec` row) that this report refers to. */
   observedSpecRevision: RegistrationStatus.shape.observedSpecRevision,
 });
 export type StatusReport = z.infer<typeof StatusReport>;

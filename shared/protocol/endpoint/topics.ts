@@ -15,7 +15,10 @@ import { type Form, type TokenName, type Values, form } from "./forms.ts";
 
 type CallerTokens = "owner" | "actor" | "uid";
 
-/** An event declared in a contract (`ev`), or the progress of a goal or checkpoint (`cp`). Informational only. */
+/**
+ * An event declared in a contract (`ev`), or the progress of a goal or checkpoint (`cp`). Informational only. `step` is
+ * the kind of progress, such as `waiting`, and `token` identifies a checkpoint.
+ */
 export type EventTopic =
   | ({ readonly family: "ev" } & Values<"cluster" | "event">)
   | ({ readonly family: "goal" } & Values<CallerTokens | "goalId" | "step">)

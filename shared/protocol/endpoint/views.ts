@@ -23,14 +23,19 @@ export type AuthenticationKind = (typeof AuthenticationKind)[keyof typeof Authen
 
 export const View = {
   Admin: "admin",
+  /** Deletes the history of one channel or of all channels. `ChannelPurger` allows only the former. */
   Purger: "purger",
+  /** Changes channel settings. It cannot post. */
   ChannelWriter: "channel-writer",
   ChannelPurger: "channel-purger",
+  /** For a user's own deployment tool, which reads and changes channel settings. */
   Deployer: "deployer",
   ManagerCaller: "manager-caller",
   SessionCaller: "session-caller",
   TransferWriter: "transfer-writer",
+  /** Reads and acknowledges one actor's direct messages. */
   DmReader: "dm-reader",
+  /** The specification's view for a remote manager. Cotal's remote managers present an ID token instead. */
   ManagerService: "manager-service",
 } as const;
 export type View = (typeof View)[keyof typeof View];

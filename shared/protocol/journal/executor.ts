@@ -10,10 +10,10 @@ import { GoalError, GoalOutcome, ReceiptText } from "./goal.ts";
 /** How long an executor may stay silent before its goals are offered to others. */
 export const GOAL_LEASE_MS = 6000;
 
-/** A goal's status shows this much of its prompt. */
+/** A waiting goal's status shows this many characters of its prompt, which says what it is waiting for. */
 export const MAX_PROMPT_LENGTH = 300;
 
-/** Names an accepted submission to the executor's endpoint. */
+/** Identifies an accepted submission by its submitter, the id that the submitter chose, and its stream sequence. */
 export const Work = z.object({
   owner: z.string(),
   actor: z.string(),
@@ -46,6 +46,7 @@ export const ExecutorRequest = z.discriminatedUnion("op", [
 ]);
 export type ExecutorRequest = z.infer<typeof ExecutorRequest>;
 
+/** The provisioner's reply to an `ExecutorRequest`. */
 export const Instruction = z.object({
   /**
    * - `run`: start or continue.
@@ -56,6 +57,7 @@ export const Instruction = z.object({
    */
   next: z.enum(["run", "cancel", "done", "drop", "retry"]),
   error: GoalError.optional(),
+  /** How many times an executor has claimed the goal. */
   attempt: count.optional(),
   /**
    * When to send the next `check`: the time left until the action's `readinessDeadlineMs`, by which it must succeed.

@@ -28,14 +28,17 @@ export const AcceptanceFact = z.object({
   decision: z.literal("accepted"),
   request: EndpointRequest,
   caller: FactCaller,
+  /** The mode of a targeted request. */
   authz: z.enum(AuthzMode).optional(),
   target: BodyTarget.optional(),
   contractDigests: z.object({ input: z.string(), output: z.string() }),
   /** The revision of the caller's grant that was checked, and the provisioner's epoch. */
   authzDecision: z.object({ revision: count, epoch: count }),
+  /** Where the work runs: `EFFECTS_ROUTE` or a work pool. */
   route: z.string(),
   /** When the item expires, if the route is a pool. */
   workExpiry: count.optional(),
+  /** How long after `ts` the action must have succeeded. After that it ends as `uncertain`. */
   readinessDeadlineMs: count.optional(),
   /** A capability that the caller must keep while the goal runs. */
   requires: z.string().optional(),
@@ -53,7 +56,7 @@ export type RejectionFact = z.infer<typeof RejectionFact>;
 export const DecisionFact = z.discriminatedUnion("decision", [AcceptanceFact, RejectionFact]);
 export type DecisionFact = z.infer<typeof DecisionFact>;
 
-/** Replaces the decision for a submission that cannot be parsed or exceeds its command's limits. */
+/** Stored instead of a decision for a submission that cannot be parsed or exceeds its command's limits. */
 export const QuarantineFact = z.object({
   ...versionAndTime,
   decision: z.literal("quarantined"),
@@ -82,6 +85,7 @@ export const EffectFact = z.object({
   ...submission,
   caller: FactCaller,
   outcome: z.enum(["ran", "cancelled"]),
+  /** Set if the command was not run: its target's lifecycle UID, if any, and the retirement id derived from it. */
   cancelled: z.object({ opId: z.string(), target: z.string() }).optional(),
   error: GoalError.optional(),
   receipt: ReceiptText.optional(),

@@ -1,4 +1,4 @@
-/** The states, outcomes and size limits of a goal: one run of an action (§13.6). */
+/** The states, outcomes and size limits of a goal: one execution of an action (§13.6). */
 import { z } from "zod";
 import { CotalError, type CotalErrorOptions, ErrorCode, Outcome } from "../base/errors.ts";
 import { ERROR_CODE } from "../base/grammar.ts";
@@ -40,7 +40,7 @@ export const GoalError = z.object({
 });
 export type GoalError = z.infer<typeof GoalError>;
 
-/** A signed receipt as JSON text. The provisioner stores it unread. */
+/** A signed receipt as JSON text. The provisioner stores it without parsing it. */
 export const ReceiptText = z.string().max(2048);
 
 export const GoalOutcome = z.object({

@@ -77,6 +77,7 @@ export const NatkeyRow = z.strictObject({
   actor: token,
   lifecycleUid: uid,
   credentialId: z.string().regex(ROOT_CREDENTIAL_ID),
+  /** The permission profile that the connection requested in place of the default, if any. */
   view: z.string().nullable(),
   connId: z.string().regex(CONN_ID),
   /** The JWT's issue and expiry times, in Unix seconds. */
@@ -85,7 +86,7 @@ export const NatkeyRow = z.strictObject({
 });
 export type NatkeyRow = z.infer<typeof NatkeyRow>;
 
-/** The audit record of an endpoint instance's connection (§13.1). Not written yet; only retirement may remove it. */
+/** The audit record of an endpoint instance's connection (§13.1). Nothing writes one; only retirement may remove it. */
 export const ServiceNatkeyRow = NatkeyRow.extend({
   service: z.strictObject({
     /** The registration that the connection serves. Its shape is not yet defined. */
@@ -104,7 +105,7 @@ export type ServiceNatkeyRow = z.infer<typeof ServiceNatkeyRow>;
 /** Any row in the `natkey.` family. */
 export const EvidenceRow = z.union([NatkeyRow, ServiceNatkeyRow]);
 
-/** Identifies a connection. A server never reuses a `cid` while it is running. */
+/** Identifies a connection. A server never reuses a `cid` (client ID) while it is running. */
 export const ConnectionTuple = z.strictObject({
   serverId: z.string().regex(SERVER_NKEY),
   cid: z.number().int().positive(),

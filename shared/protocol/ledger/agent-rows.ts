@@ -8,6 +8,7 @@ import { dashForm } from "../base/principals.ts";
 import { EndpointName } from "../endpoint/names.ts";
 import { recordKey } from "./record-kinds.ts";
 
+/** A manager instance at one epoch. A name's `runtimeOwner` is the one that last started the agent. */
 const Executor = z.strictObject({ instanceId: z.string(), processEpoch: z.number() });
 export type Executor = z.infer<typeof Executor>;
 
@@ -17,7 +18,10 @@ export const Spawner = z.object({ principal: z.object({ owner: z.string(), actor
 export const SpawnGoal = z.object({ caller: Spawner, goalId: z.string(), gen: z.number(), args: SpawnArgs });
 export type SpawnGoal = z.infer<typeof SpawnGoal>;
 
-/** The states that may follow each state of a name. `preserved` means that the agent's manager has shut down. */
+/**
+ * The states that may follow each state of a name. `preserved` means that the agent's manager has shut down,
+ * `relaunching` that the agent is being started again after that, and `draining` that it is being retired.
+ */
 export const NAME_TRANSITIONS = {
   claimed: ["launching", "released"],
   launching: ["live", "draining"],
@@ -37,6 +41,7 @@ const nameFields = {
   manager: z.string(),
   agentId: z.string(),
 };
+/** `secretDigest` is the digest of the agent secret. */
 const claimed = { ...nameFields, claimant: SpawnGoal, secretDigest: z.string() };
 const enrolled = { ...claimed, lifecycleUid: z.string() };
 
@@ -76,6 +81,7 @@ export const LAUNCH_TRANSITIONS = {
   settled: [],
 } as const;
 
+/** The agent that a goal launches. */
 const Address = z.strictObject({ nameToken: z.string(), lifecycleUid: z.string() });
 /** `enrolment` identifies the one agent that a remote manager has enrolled for the goal. */
 const launch = {

@@ -25,6 +25,10 @@ export type AuthorityRules = {
   readonly agents: "many" | "one" | "none";
 };
 
+/**
+ * In order: a person's remote manager, an environment's manager, a hosting platform's control manager (which only
+ * reports its status) and a user-owned service.
+ */
 export const AUTHORITIES: Readonly<Record<AuthorityFamily, AuthorityRules>> = {
   "manager-service": {
     profile: "remote-manager",

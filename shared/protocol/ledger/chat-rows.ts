@@ -40,7 +40,7 @@ const holderFields = {
   holderHash: hash,
   actor,
   lifecycleUid: uid,
-  /** Digest of the open request. A retry with different arguments is a conflict. */
+  /** Digest of the request that opened the session. A retry with different arguments is a conflict. */
   requestDigest: z.string().regex(DIGEST),
   /** Expiry in Unix seconds. It is never extended. */
   exp: count,

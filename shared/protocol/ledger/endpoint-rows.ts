@@ -15,7 +15,7 @@ import { CredentialRow, GateOperation } from "./rows.ts";
 
 const count = z.int().nonnegative();
 
-/** See `authority-rows.ts`. */
+/** The type of instance that an instance authority allows. `authority-rows.ts` describes each. */
 export const AuthorityFamily = z.enum([
   "manager-service",
   "platform-control",
@@ -34,7 +34,7 @@ const gateFields = {
   principal: z.string().refine((text) => parseDotForm(text) !== undefined),
   /** The takeover that opened this epoch. */
   lastTakeoverOpId: z.string().optional(),
-  /** Set for good if the instance registers under an instance authority. */
+  /** Set permanently if the instance registers under an instance authority. */
   authorityFamily: AuthorityFamily.optional(),
 } as const;
 

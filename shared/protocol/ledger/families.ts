@@ -11,8 +11,8 @@ import { RECORD_KINDS } from "./record-kinds.ts";
 export type FamilyBucket = "auth" | "records" | "acl" | "sessions" | "issued" | "accepted";
 
 /**
- * Retention of each family in the auth bucket. `with-gate` rows may be pruned after their gate is retired; nothing
- * reads them after that, so readers treat them as permanent.
+ * Retention of each family in the auth bucket. `with-gate` rows may be pruned after their gate is retired. Nothing
+ * reads them after that, so a reader should never find one deleted, and `isPrunable` treats them as permanent.
  */
 export const AUTH_FAMILIES = {
   gate: "permanent", // Whether a lifecycle may get credentials.

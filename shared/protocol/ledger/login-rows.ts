@@ -24,7 +24,7 @@ export const InstanceLoginRow = InstanceLogin.extend({
   v: z.literal(1),
   /** The host's root credential. If that is replaced, the instance's credential becomes invalid. */
   hostCredentialId: z.string(),
-  /** Expiry of the key's last JWT that the broker accepts without the auth callout, or 0. */
+  /** Latest expiry (Unix seconds) of the JWTs for `userKey` that bypass the auth callout, or 0 if there are none. */
   directExpires: z.int().nonnegative(),
 });
 export type InstanceLoginRow = z.infer<typeof InstanceLoginRow>;

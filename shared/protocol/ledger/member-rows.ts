@@ -3,8 +3,8 @@
  * copying has got for one member group, so that another process can resume there.
  *
  * Invariants
- * 1. A member row links one lifecycle to one channel or family. It covers CHAT sequences above `join`, up to and
- *    including `leave`.
+ * 1. A member row links one lifecycle to one channel or family. It covers the sequences of CHAT, the stream of
+ *    posts, above `join` and up to and including `leave`.
  * 2. The process that runs the group's fan-out turns `joining` into `joined`, which starts the membership, and
  *    `leaving` into `left`, which sets `leave`.
  * 3. A marker is written in the same atomic batch as the copies it accounts for.

@@ -17,6 +17,7 @@ const count = z.int().nonnegative().max(Number.MAX_SAFE_INTEGER);
 const common = {
   v: z.literal(1),
   state: z.enum(["provisional", "accepted", "rejected", "terminal"]),
+  /** Identifies the work. For a submission, it is the request's ID. */
   opId: z.string().regex(ID_TOKEN),
   /** KV revision of the target actor's head when this row was created. Absent if the work targets no actor. */
   mappingRevision: count.optional(),
@@ -41,6 +42,7 @@ export const ObligationRow = z.union([
     commitKey: z.string().min(1).max(512),
     commitBaseRevision: count,
     commitValue: z.record(z.string(), z.unknown()),
+    /** Canonical digest of `commitValue`. */
     commitDigest: z.string().regex(DIGEST),
   }),
 ]);

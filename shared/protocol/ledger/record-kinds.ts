@@ -11,16 +11,19 @@
 import { badRequest } from "../base/errors.ts";
 import { type TokenName, type Values, form } from "../endpoint/forms.ts";
 
-/** The trusted component that writes a key. Clients never write records directly. */
+/**
+ * The trusted component that writes a key. Clients never write records directly. Two are parts of the provisioner:
+ * `record-writer` stores instances' status reports, and `state-writer` is its connection for checkpoints and the like.
+ */
 export type RecordWriter = "provisioner" | "record-writer" | "state-writer" | "ledger" | "manager";
-/** Who may read a kind: all clients, through a mediated read, or only daemons. */
+/** Who may read a kind: any client, through a mediated read (`member`), or only daemons. */
 export type RecordReader = "member" | "daemon";
 
 type KindDefinition = {
   /** The key tokens after the kind, excluding `spec` or `status`. */
   readonly tokens: readonly TokenName[];
   readonly reader: RecordReader;
-  /** Whether a delete marker means absence. Otherwise it means corruption. */
+  /** Whether a key may be deleted. If not, a KV delete marker on it means corruption. */
   readonly deletable: boolean;
 } & ({ readonly writer: RecordWriter } | { readonly spec: RecordWriter; readonly status: RecordWriter });
 
@@ -100,7 +103,10 @@ export const RECORD_KINDS = Object.freeze({
   uid: { tokens: ["uid"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Each stream's last sequence when the lifecycle was retired. */
   frontier: { tokens: ["uid"], ...permanent, writer: "ledger", reader: "daemon" },
-  /** Work that an endpoint is about to accept for a lifecycle. The last four tokens identify the caller's request. */
+  /**
+   * An obligation: work that an endpoint is about to accept. `target` is the UID of the lifecycle that it acts on, or
+   * `ep` if there is none. The last four tokens identify the caller's request.
+   */
   oblig: {
     tokens: ["target", "endpoint", "owner", "actor", "uid", "id"],
     ...permanent,

@@ -68,12 +68,14 @@ export const ActivationStage = z.strictObject({
   owner: token,
   actor: token,
   lifecycleUid: uid,
+  /** The random part of the reply inbox prefix. */
   inboxNonce: z.string(),
+  /** Digest of the request's arguments. A retry with other arguments is a conflict. */
   requestDigest: z.string(),
 });
 export type ActivationStage = z.infer<typeof ActivationStage>;
 
-/** Written at the start of a takeover. `executor` identifies the auth process by its two scanner connections. */
+/** Written when a takeover starts. `executor` identifies the auth process that runs it, by its scanner connections. */
 export const TakeoverStage = z.strictObject({
   v: z.literal(1),
   opId: z.string(),

@@ -1,4 +1,4 @@
-/** The identity of a workflow run (§14): an actor of its starter's owner, with at most the starter's permissions. */
+/** A run acts as its own actor (§14), with the same owner as its starter and at most the same permissions. */
 import { z } from "zod";
 import { digestHex, digestOf } from "../base/canonical.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../base/grammar.ts";

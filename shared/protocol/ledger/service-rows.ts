@@ -22,7 +22,7 @@ const endpoint = z.string().refine(isEndpointName);
 
 const MAX_CLUSTERS = 64;
 
-/** Settings of a virtual endpoint, which need not have a running instance. */
+/** Marks a virtual endpoint, which need not have a running instance. `capacity` is the total capacity of its pools. */
 export const Activation = z.strictObject({ capacity: count.min(1) });
 
 /** `svc.<endpoint>.<instanceId>.spec`. */

@@ -23,6 +23,7 @@ export const SessionRow = z.strictObject({
   state: z.enum(["issuing", "active", "closed", "expired", "superseded", "retired"]),
   /** Unix seconds. */
   exp: count,
+  /** The signature of the document that authorised the session. */
   grantSig: z.string().min(1).max(512),
 });
 export type SessionRow = z.infer<typeof SessionRow>;

@@ -17,7 +17,7 @@ const REPLY_DEPTH = 8;
 const pool = z.string().regex(COMMAND_TOKEN);
 const batchOf = <T>(entry: z.ZodType<T>) => z.array(entry).min(1).max(MAX_BATCH);
 
-/** Names one lease. */
+/** Names one lease. `item` is an `itemKey`, and `sourceSeq` the stream sequence of the item's submission. */
 export const LeaseRef = z.object({ item: z.string().regex(ITEM_KEY), sourceSeq: count, fencingToken: count.min(1) });
 export type LeaseRef = z.infer<typeof LeaseRef>;
 

@@ -8,11 +8,15 @@ import { GoalOutcome, MAX_GOAL_BYTES } from "../journal/goal.ts";
 /** Maximum size of a stored item: a full submission and the fields around it. */
 export const MAX_ITEM_BYTES = MAX_GOAL_BYTES + 4096;
 
-/** Fields that every record of an item copies from its acceptance fact, so that finishing it need not read the fact. */
+/**
+ * Fields that every record of an item copies from its acceptance fact, so that finishing it need not read the fact.
+ * `sourceSeq` is the submission's stream sequence.
+ */
 const Origin = z.object({ v: z.literal(1), fingerprint: z.string(), sourceSeq: count, acceptedAt: count });
 
 /** The fields of a queued item that leasing needs. Its request was validated when it was accepted. */
 export const PoolItem = Origin.extend({
+  /** When the item expires if it is still unfinished. No lease extends past this time. */
   workExpiry: count,
   request: z.object({
     args: z.unknown().optional(),

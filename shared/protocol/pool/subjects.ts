@@ -61,7 +61,7 @@ export function poolSubjects(space: string, ref: PoolRef): PoolSubjects {
   };
 }
 
-/** The `route` of an acceptance that goes to a pool. */
+/** The `route` stored in a submission's acceptance fact if its work goes to a pool. */
 export const poolRoute = (pool: string): string => `pool.${pool}`;
 export const poolOfRoute = (route: string): string | undefined => /^pool\.(.+)$/.exec(route)?.[1];
 

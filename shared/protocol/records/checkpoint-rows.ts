@@ -26,6 +26,7 @@ export const CheckpointSpec = z.object({
 });
 export type CheckpointSpec = z.infer<typeof CheckpointSpec>;
 
+/** `generation` rises when the deadline moves. `observedSpecRevision` is the KV revision of the `spec` row. */
 const timer = { v, generation: count, deadline: count, observedSpecRevision: count };
 
 /** `cp.<endpoint>.<token>.status`. When the checkpoint ends, this row copies its `Settlement` fact and outlives it. */
@@ -47,7 +48,10 @@ export type Settlement = z.infer<typeof Settlement>;
 export const AnswerRow = CheckpointResponse.extend({ v, token: id, answerId: id, by: z.string(), at: count });
 export type AnswerRow = z.infer<typeof AnswerRow>;
 
-/** The body of a timer's `.schedule`, `.armed` and `.fire` messages. The timer id is the checkpoint's token. */
+/**
+ * The body of a timer's messages: `.schedule` requests it, `.armed` is the broker's schedule, and `.fire` is the copy
+ * that the broker publishes at the deadline. The timer id is the checkpoint's token.
+ */
 export const TimerMessage = z.object({ timerId: id, generation: count });
 export type TimerMessage = z.infer<typeof TimerMessage>;
 

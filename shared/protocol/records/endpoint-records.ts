@@ -16,6 +16,7 @@ export type RecordRef = { readonly endpoint: string; readonly kind: string; read
 
 /** `uid` is chosen when the record is created. A status with another `uid` belongs to a deleted record. */
 export const SpecRow = z.object({ v: z.literal(1), uid: z.string(), value: z.unknown() });
+/** `observedSpecRevision` is the revision of the spec that this status describes. */
 export const StatusRow = SpecRow.extend({ observedSpecRevision: z.int().nonnegative() });
 
 /** Matches either the spec or the status key of every record that an endpoint declares. */
@@ -24,6 +25,7 @@ export const customRecordFilter = (half: RecordHalf): string => `*.record.*.*.${
 /** Matches every key that a client can watch. */
 export const WATCHED_RECORDS = [`${INSTANCE_KIND}.>`, "*.record.>"] as const;
 
+/** In a key, the dots of an endpoint's name become `_`, so only a custom endpoint's token contains one. */
 export const isCustomRecordKey = (key: string): boolean => /^[^.]+_[^.]+\.record\./.test(key);
 
 function kindPrefix(endpoint: string, kind: string): string {

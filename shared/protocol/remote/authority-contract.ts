@@ -31,7 +31,10 @@ export const UNIMPLEMENTED_STEPS = [
   "manager-managed-agent-runtime-status",
 ] as const;
 
-/** `userKey` is new for each process, and identifies its registration. */
+/**
+ * `prepare` shuts out the previous process and returns the epoch. `activate` opens the instance's gate at that epoch
+ * and issues a credential, which `renew` extends. `userKey` is new for each process, and identifies its registration.
+ */
 export const RegistrationStep = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("prepare"), userKey }),
   z.strictObject({ kind: z.enum(["activate", "renew"]), userKey, epoch: positive }),
@@ -108,7 +111,10 @@ export const AdmitArgs = z.strictObject({
 export type AdmitArgs = z.infer<typeof AdmitArgs>;
 export const Admitted = z.object({ instanceId });
 
-/** Names the instance that may be the platform's control manager. Each revocation leads to the next revision. */
+/**
+ * Names the instance that may be a hosting platform's control manager, which reports its status but runs no agents.
+ * After that instance is revoked, the next assignment has the next `assignmentRevision`.
+ */
 export const Assignment = z.strictObject({ accountPublicKey: z.string(), instanceId, assignmentRevision: positive });
 export type Assignment = z.infer<typeof Assignment>;
 export const PlatformArgs = Assignment.extend({ request: RegistrationStep });

@@ -11,6 +11,7 @@ export const CHUNK_BYTES = 128 * 1024;
 
 const instanceId = z.string().regex(LIFECYCLE_UID);
 
+/** `instanceId` is the receiving manager, and `hex` is the transcript's SHA-256. */
 export const TransferRef = z.strictObject({ instanceId, hex: z.string().regex(/^[0-9a-f]{64}$/) });
 export type TransferRef = z.infer<typeof TransferRef>;
 
@@ -34,7 +35,10 @@ export const TRANSFER_CLUSTER = defineCluster({
   commands: [{ name: "transcript-receive", ...write, input: TransferRef, output: ReceiveAnswer }],
 });
 
-/** Served by the provisioner, because a manager that could create a stream could copy other streams into it. */
+/**
+ * Creates the object store bucket to which a manager's transcripts are uploaded. Served by the provisioner, because a
+ * manager that could create a stream could copy other streams into it.
+ */
 export const TRANSFER_BUCKET_CLUSTER = defineCluster({
   urn: "ai.cotal.transfer-bucket.v1",
   revision: 1,

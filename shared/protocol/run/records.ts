@@ -33,9 +33,11 @@ export const RunSpec = z.strictObject({
   pins: z.strictObject({
     seed: z.string(),
     startedAt: count,
-    /** Units of computation: between yields to the event loop, and in total. `effectCeiling` limits journal steps. */
+    /** Units of computation between yields to the event loop. */
     yieldEvery: count,
+    /** Units of computation in total. */
     stepBudget: count,
+    /** Limits the number of steps in the journal. */
     effectCeiling: count,
     languageVersion: z.string(),
   }),
@@ -44,13 +46,15 @@ export const RunSpec = z.strictObject({
 });
 export type RunSpec = z.infer<typeof RunSpec>;
 
-/** The workflow host process that drives a run, and the fencing token of its claim. */
+/** The workflow host process that drives a run (`holder` is its instance id), and the fencing token of its claim. */
 const Driver = z.strictObject({ holder: z.string(), epoch: count, fencingToken: count });
 export type Driver = z.infer<typeof Driver>;
 
 export const RunStatus = Driver.extend({
   v: z.literal(1),
+  /** KV revision of the run's `RunSpec` record. */
   observedSpecRevision: count,
+  /** `released`: the run is unfinished, and its last driver has stopped executing it. */
   state: z.enum(["running", "released", "completed", "failed"]),
   /** The highest journal record number (`n`) known to be stored. A journal that ends below it has lost records. */
   journalHigh: z.int().min(-1),
@@ -85,6 +89,7 @@ export const Admission = z.strictObject({
   caller: LifecycleRef,
   identity: LifecycleRef,
   ceiling: RunCeiling,
+  /** `issued`: from the starter's grant, as of that revision of its actor row. `operator`: resumed after a restore. */
   provenance: z.discriminatedUnion("kind", [
     z.strictObject({ kind: z.literal("issued"), ref: LifecycleRef, resolvedRevision: count }),
     z.strictObject({ kind: z.literal("operator"), by: z.string(), reason: z.string() }),

@@ -11,8 +11,8 @@ const count = z.int().nonnegative();
 
 export const workflowKey = {
   /**
-   * What a backup includes. Chunks, which are compressed copies of parts of a journal, are left out, because they name
-   * stream sequences that a restore changes.
+   * The key filters that a backup includes. Chunks, which are compressed copies of parts of a journal, are left out,
+   * because they name stream sequences that a restore changes.
    */
   families: ["state.*", "data.>", "start.*", "schedule.>"],
   states: "state.*",
@@ -69,6 +69,7 @@ export const RunRow = z.looseObject({
   heldUntil: count.optional(),
   /** The latest migration. `entries` was the journal's length, and the next driver cancels the `dropped` steps. */
   migration: z.object({ id: z.string(), by: z.string(), entries: count, dropped: z.array(z.string()) }).optional(),
+  /** The error that paused the run. */
   paused: RunError.optional(),
   /** Consecutive failures of hosts to make progress, and the latest cause. */
   retry: z.object({ failures: count, error: RunError }).optional(),

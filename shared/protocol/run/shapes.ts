@@ -58,6 +58,7 @@ export const Run = RunSummary.extend({
 });
 export type Run = z.infer<typeof Run>;
 
+/** `refused` means that the host cannot perform the step. Resuming the run tries it again. */
 export const StepState = z.enum(["pending", "ok", "failed", "cancelled", "refused"]);
 
 export const RunStep = z.object({
@@ -105,7 +106,7 @@ export const ListArgs = z.strictObject({
   /** Matches any part of a run's name. */
   name: label.optional(),
   schedule: label.optional(),
-  /** Only runs that are paused, or that have met several faults in a row. */
+  /** Only runs that are paused, or that the workflow host keeps retrying after several failures in a row. */
   stuck: z.boolean().optional(),
   createdAfter: count.optional(),
   limit: z.int().min(1).max(200).optional(),

@@ -10,9 +10,11 @@ export const InvocationArgs = z.strictObject({
   service: z.string(),
   /** The actor that signed the command, as `owner.actor`. */
   caller: z.string(),
+  /** The caller's own ID for the operation. */
   operation: count,
   /** The binding revision that admitted the operation. */
   revision: count,
+  /** The number with which the binding names the payload's format. */
   codec: count,
   /** When the service stops waiting, in epoch milliseconds. */
   deadline: count,

@@ -8,6 +8,7 @@ import { MAX_ACTIVE, MAX_WAIT_MS } from "./records.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const caller = z.strictObject({ owner: token, actor: token });
+/** How many operations may be pending at once: for the service in `PublishArgs`, for one caller in `PolicyArgs`. */
 const activeLimit = z.int().min(1).max(MAX_ACTIVE).optional();
 /** Without `expectedRevision`, a change applies to the revision that is current when it arrives. */
 const change = { name: ServiceName, expectedRevision: count.optional() };
@@ -16,8 +17,10 @@ const change = { name: ServiceName, expectedRevision: count.optional() };
 export const PublishArgs = z.strictObject({
   ...change,
   endpoint: z.string().refine((name) => isEndpointName(name) && name.includes("."), "not a reverse-DNS endpoint name"),
+  /** A number that names the payload's format. It is passed to the endpoint's handler. */
   codec: count.max(65_535).optional(),
   activeLimit,
+  /** How far in the future an operation's deadline may be. */
   maxWaitMs: z.int().min(1).max(MAX_WAIT_MS).optional(),
 });
 export type PublishArgs = z.infer<typeof PublishArgs>;
@@ -26,6 +29,7 @@ export const PolicyArgs = z.strictObject({
   ...change,
   caller,
   publicKey: hex.length(64).optional(),
+  /** Whether the caller may send commands. `read` is whether it may read their outcomes. */
   command: z.boolean().optional(),
   read: z.boolean().optional(),
   activeLimit,
@@ -35,9 +39,11 @@ export type PolicyArgs = z.infer<typeof PolicyArgs>;
 export const ServiceInfo = Discovery.extend({
   url: z.string(),
   endpoint: z.string(),
-  /** The principal that calls the application, as `owner.actor`. */
+  /** The principal that calls `endpoint`, as `owner.actor`. */
   origin: z.string(),
+  /** How many operations have no outcome yet. */
   pending: count,
+  /** Inputs are commands, replies and timeouts. `maxInputs` is the service's quota for them. */
   storedInputs: count,
   maxInputs: count,
   /** How long the oldest unprocessed input has waited. */

@@ -53,10 +53,12 @@ const identity = { realm: z.string().regex(SPACE_TOKEN), ingress: count, service
 export const Discovery = z.object({
   name: ServiceName,
   ...identity,
+  /** The version of the binary record layouts. The fields that follow are those of the service's binding. */
   definition: count,
   revision: count,
   retired: z.boolean(),
   application: count,
+  /** A number that names the payload's format. */
   codec: count,
   profile: z.literal(ROUTE_PROFILE),
   activeLimit: count,
@@ -90,6 +92,7 @@ export const OperationStatus = z.object({
   principal: count,
   operation: count,
   phase: z.enum(PHASES),
+  /** The application that runs the operation. */
   target: count,
   bindingRevision: count,
   codec: count,

@@ -9,6 +9,7 @@ import { Refusal } from "./refusals.ts";
 import type { Origin } from "./subjects.ts";
 
 export type Input = {
+  /** The input's sequence in the serving stream. */
   readonly position: number;
   /** The sender. It is taken from the stored subject, never from the message's bytes (`frame`). */
   readonly origin: Origin;
@@ -16,12 +17,13 @@ export type Input = {
   /** Absent if the frame is malformed. `cause` then says why. */
   readonly command?: Command;
   readonly cause?: string;
-  /** The credential epoch of a signed request. */
+  /** A signed request's credential epoch: a counter that rises when the caller's signing key is replaced. */
   readonly epoch?: number;
 };
 
 export function parseInput(position: number, origin: Origin, frame: Uint8Array): Input {
   try {
+    // Only a caller's signed request has a `sequence`. Any other input is a bare command.
     if (origin.sequence === undefined) return { position, origin, frame, command: decode(Command, frame) };
     const { command, epoch } = decode(SignedSend, frame).send;
     return { position, origin, frame, command, epoch };

@@ -1,4 +1,4 @@
-/** The keys under which a Serving service's records are stored. `records.ts` defines their binary (SV1) layouts. */
+/** The keys under which a Serving service's records are stored. `records.ts` defines their binary layouts. */
 import { type Codec, decode } from "./codec.ts";
 import { Active, Binding, Configuration, Operation, Policy, Rejection } from "./records.ts";
 
@@ -15,15 +15,17 @@ function key<T>(kind: string, codec: Codec<T>, ...ids: readonly number[]): Key<T
 
 export const servingKey = {
   configuration: key("c", Configuration),
+  /** The current binding. `revision` is the key of the binding with a given revision. */
   binding: key("b", Binding),
   revision: (revision: number) => key("v", Binding, revision),
   policy: (principal: number) => key("p", Policy, principal),
   operation: (principal: number, operation: number) => key("o", Operation, principal, operation),
+  /** The processor's latest commit. */
   active: key("a", Active),
   rejection: (principal: number, input: number) => key("e", Rejection, principal, input),
 } as const;
 
-/** Finds an operation or rejection inside a commit. */
+/** Finds an operation or rejection inside a commit, which holds those that may not be under their own keys yet. */
 export function recordIn<T>({ pending, final }: Active, { hex, codec }: Key<T>): T | undefined {
   const entry = [...pending, ...final].find((candidate) => candidate.key === hex);
   return entry && decode(codec, Buffer.from(entry.record, "hex"));

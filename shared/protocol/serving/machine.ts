@@ -31,13 +31,16 @@ export type Proposal = {
   readonly now: number;
   readonly get: <T>(key: Key<T>) => T | undefined;
   readonly put: <T>(key: Key<T>, value: T) => void;
+  /** One call to the service's endpoint (its `application`) for each pending operation. */
   readonly slots: Invocation[];
+  /** The calls that this commit cancels. The endpoint is notified of them afterwards. */
   readonly cancelled: Invocation[];
 };
 
 type Rejected = Pick<Rejection, "reason" | "witness">;
 type Result = Rejected | undefined;
 
+/** A witness holds the values that the rejection was based on. */
 const reject = (reason: RejectionReason, witness: Witness = { kind: "none" }): Rejected => ({ reason, witness });
 
 /** Applies an input. If it is rejected, records a `Rejection` and returns the reason. */
@@ -60,6 +63,7 @@ export function forceTimeout(proposal: Proposal, slot: Invocation): void {
   endWait(proposal, slot, { phase: "timed_out" });
 }
 
+/** Summarises a rejected command: its kind, the operation or principal it names, and its revision or correlation. */
 function describe(command: Command | undefined): Pick<Rejection, "family" | "subject" | "generation"> {
   const fields: Partial<Record<"operation" | "principal" | "revision" | "expectedRevision" | "correlation", number>> =
     command ?? {};
@@ -71,6 +75,7 @@ function describe(command: Command | undefined): Pick<Rejection, "family" | "sub
 }
 
 function dispatch(proposal: Proposal, input: Input, command: Command): Result {
+  // `observer` is the principal of the loop that reports passed deadlines.
   const { administrator, observer } = proposal.configuration;
   const { principal, sequence } = input.origin;
   // Only a caller's signed request has a `sequence`. Callers may send these two commands and no others.
@@ -109,6 +114,7 @@ function submit(proposal: Proposal, input: Input, command: CommandOf<"submit">, 
   const key = servingKey.operation(principal, operation);
   const commitment = commandCommitment(command);
   const original = proposal.get(key)?.commitment;
+  // A commitment is a digest of the command, so an equal one means that this is a retry.
   if (original === commitment) return undefined;
   if (original !== undefined)
     return reject("operation_conflict", { kind: "commitments", original, submitted: commitment });

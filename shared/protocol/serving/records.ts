@@ -6,7 +6,8 @@
  * An input is a command stored in the space's serving stream, and is identified by its position there. A service's
  * processor is the one process that handles its inputs and commits the resulting records. Its application is the
  * endpoint that runs operations, and its observer is the loop that reports passed deadlines as inputs. A commitment is
- * the SHA-256 digest of a command.
+ * the SHA-256 digest of a command. In records, `target` is an application, and `codec` is the number with which a
+ * binding names the payload's format. Byte fields are hex strings in memory.
  */
 import { hash } from "node:crypto";
 import * as c from "./codec.ts";
@@ -30,6 +31,7 @@ const digest = c.fixed(32);
 const publicKey = c.fixed(32);
 const payload = c.inline(MAX_PAYLOAD_BYTES);
 const realm = c.text(32);
+/** The most operations that may be pending: for the service in a binding, and for one principal in a policy. */
 const activeLimit = c.refine(u8, (limit) => limit <= MAX_ACTIVE);
 
 /** A service's identity, written once. The realm is the space's name, and `ingress` is random. */
@@ -57,7 +59,10 @@ export type Credential = c.ValueOf<typeof Credential>;
 
 const policyFields = { command: bool, read: bool, activeLimit, credential: Credential };
 
-/** What one principal may do. `epoch` counts its credentials; `previousKey` only serves to recognise a stale one. */
+/**
+ * What one principal may do: `command` allows submitting and cancelling, and `read` allows queries. `epoch` rises with
+ * each new credential. `previousKey` only serves to recognise a stale credential.
+ */
 export const Policy = c.record(
   "p",
   c.struct({ revision: u64, ...policyFields, epoch: u64, previousKey: c.optional(publicKey) }),
@@ -66,7 +71,7 @@ export type Policy = c.ValueOf<typeof Policy>;
 
 const submitFields = { codec: u16, revision: u64, deadline: u64, payload };
 
-/** The content that makes two commands identical. */
+/** The content that makes two `submit` commands identical. `revision` is the binding's, as the caller expects it. */
 export const Submit = c.record("s", c.struct(submitFields));
 export type Submit = c.ValueOf<typeof Submit>;
 
@@ -77,7 +82,7 @@ const COMMANDS = {
   // From callers.
   submit: { operation: u64, ...submitFields },
   cancel: { operation: u64 },
-  // From the administrator.
+  // From the administrator. `publish` and `retire` change the binding. `expire` discards a finished operation's result.
   publish: { expectedRevision: u64, ...bindingFields },
   retire: { expectedRevision: u64 },
   policy: { principal: u64, expectedRevision: u64, ...policyFields },
@@ -160,7 +165,7 @@ const OperationFields = c.struct({
   deadline: u64,
   correlation: u64,
   phase: c.oneOf([...PHASES, "expired"]),
-  /** The input that ended the wait. Absent if the processor ended it without the observer. */
+  /** The input that ended or expired the operation. Absent while pending, or if the processor forced the timeout. */
   resolution: c.optional(u64),
   replyBytes: c.optional(u64),
   result: payload,
@@ -174,7 +179,7 @@ function isConsistent({ phase, resolution, replyBytes, result }: Operation): boo
   return phase === (replyBytes > MAX_PAYLOAD_BYTES ? "failed" : "completed") && isRetainedReply({ replyBytes, result });
 }
 
-/** The values that a rejection was based on. Tags 21 to 24 are reserved for the reactive profile. */
+/** The values that a rejection was based on. Tags 21 to 24 are reserved for interfaces that Cotal does not have. */
 const Witness = c.union({
   none: {},
   policy: { revision: u64, command: bool, read: bool, epoch: u64 },
@@ -206,6 +211,7 @@ export const REJECTION_REASONS = [
 ] as const;
 export type RejectionReason = (typeof REJECTION_REASONS)[number];
 
+/** The kind of a rejected command, or `unknown` if the input is malformed. */
 export const FAMILIES = ["unknown", ...(Object.keys(COMMANDS) as Command["kind"][])] as const;
 
 /** Evidence that the processor rejected an input. */
@@ -219,6 +225,7 @@ export const Rejection = c.record(
     subject: c.optional(u64),
     generation: c.optional(u64),
     commitment: digest,
+    /** Why the input is malformed. Empty for other rejections. */
     cause: c.text(64),
     witness: Witness,
   }),
@@ -259,4 +266,5 @@ export const sha256 = (data: Uint8Array | string): string => hash("sha256", data
 export const commandCommitment = (submit: Submit): string => sha256(c.encode(Submit, submit));
 
 const FRAME_DOMAIN = Buffer.from("transit.serving.input.v1\0");
+/** The commitment in a rejection. It covers the input's raw bytes (`frame`), which may not decode to a command. */
 export const frameCommitment = (frame: Uint8Array): string => sha256(Buffer.concat([FRAME_DOMAIN, frame]));

@@ -19,6 +19,7 @@ const CODES = {
   507: ErrorCode.ResourceExhausted,
 } as const;
 
+// Advice that several refusals give as their next step.
 const LAYOUT = "compare the request with the Serving guide";
 const RESEND = "send the same request again later";
 const SIGN_AGAIN = "submit the operation again with a new sequence";
@@ -114,7 +115,7 @@ export const refuse = (reason: Reason, evidence: Refusal["evidence"] = {}): Refu
 export const isRefusal = (error: unknown, reason: Reason): error is Refusal =>
   error instanceof Refusal && error.reason === reason;
 
-/** Profiles that the specification names but does not define. */
+/** Route profiles (alternatives to `/serving/v1`) that the specification names but does not define. */
 export const UNSUPPORTED_PROFILES: ReadonlyMap<string, Reason> = new Map([
   ["table", "table_unsupported"],
   ["flight", "flight_unsupported"],

@@ -1,4 +1,7 @@
-/** The subjects of a space's serving stream. */
+/**
+ * The subjects of a space's serving stream. Services and principals appear in them as numbers: a name's number is the
+ * stream sequence of the message on its `name` subject.
+ */
 import { spaceSubjects } from "../base/subjects.ts";
 import type { Key } from "./keys.ts";
 
@@ -18,7 +21,7 @@ export function servingSubjects(space: string) {
     inputsFrom: (service: number, principal: number) => `${prefix}.in.${service}.${principal}.*`,
     /** Unused, except while a restore fills gaps in the stream. */
     gap: `${prefix}.gap`,
-    /** Where a service's process announces commits to gateways. It has no dot, so the stream does not capture it. */
+    /** Where a service's process announces commits to gateways. No dot follows `prefix`, so it is not stored. */
     commits: `${prefix}commit`,
   } as const;
 }

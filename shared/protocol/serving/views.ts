@@ -41,7 +41,7 @@ export function statusOf(
   };
 }
 
-/** Reports how far a command has got. Without a `status`, it is only known to be stored. */
+/** Reports on the command at stream position `input`. Without a `status`, it is only known to be stored. */
 export function receiptOf(input: number, status?: OperationStatus): Receipt {
   if (status === undefined) return { stage: "ingress_accepted", input };
   return { stage: status.phase === "completed" ? "completed" : "service_admitted", input, status };
@@ -50,6 +50,7 @@ export function receiptOf(input: number, status?: OperationStatus): Receipt {
 export const hasEnded = (status: OperationStatus | undefined): boolean =>
   status !== undefined && status.phase !== "pending";
 
+/** Describes why the processor rejected a stored command. */
 export function dispositionOf(
   { realm, ingress, service }: Configuration,
   { value, revision }: Stored<Rejection>,

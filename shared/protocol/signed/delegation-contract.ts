@@ -16,6 +16,7 @@ const userKey = z.string().regex(USER_NKEY);
 const handle = z.string().max(MAX_CHAIN_BYTES);
 const Empty = z.object({});
 
+/** The keys are the public user nkeys of the session's two sides: the grant's holder and the manager that serves it. */
 export const SessionOpenArgs = z.strictObject({ grant: SessionGrant, holderKey: userKey, servingKey: userKey });
 export type SessionOpenArgs = z.infer<typeof SessionOpenArgs>;
 /** Each side's sentinel, with which its key can log in through the auth callout. */
@@ -59,6 +60,7 @@ export const DELEGATION_CLUSTER = defineCluster({
   urn: "ai.cotal.delegation.v1",
   revision: 1,
   commands: [
+    // Certifies a manager's key as a trust anchor, so that the manager can sign session grants with it.
     { name: "session-signer", ...write, input: z.strictObject({ publicKey: userKey }), output: Anchor },
     { name: "session-open", ...write, input: SessionOpenArgs, output: SessionOpenAnswer },
     { name: "session-close", ...write, input: SessionCloseArgs, output: Empty },
@@ -69,7 +71,7 @@ export const DELEGATION_CLUSTER = defineCluster({
   ],
 });
 
-/** A request whose `auth` field holds a handle. `target` is the subject's target block. */
+/** A request whose `auth` field holds a handle. `target` is the subject's tokens for the target and its mode. */
 export const PresentedHandle = z.strictObject({
   handle,
   holder: HandleHolder,
@@ -80,6 +82,7 @@ export const PresentedHandle = z.strictObject({
 });
 export type PresentedHandle = z.infer<typeof PresentedHandle>;
 
+/** Describes a handle that came with a request, given that request's parsed subject. */
 export function presentedOn(
   subject: LifecycleRef & { readonly endpoint: string; readonly command: string; readonly target?: TargetBlock },
   handle: string,

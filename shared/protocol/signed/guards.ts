@@ -10,7 +10,7 @@ import { KeyId, Signature } from "./anchors.ts";
 
 const MAX_HOLD_MS = 365 * 86_400_000;
 
-/** The value of the trait `ai.cotal.guarded`. */
+/** The value of the trait `ai.cotal.guarded`, which marks a command as guarded. `endpoint` is the guard to ask. */
 export const GuardTerms = z.strictObject({
   endpoint: z.string().refine(isEndpointName, "not an endpoint name"),
   timeoutMs: z.int().min(1).max(60_000).default(5000),
@@ -23,7 +23,7 @@ export const GuardRequest = z.object({
   command: z.string(),
   caller: z.object({ id: z.string(), lifecycleUid: z.string() }),
   requestId: z.string(),
-  /** Present for a stored submission. */
+  /** The submission's stream sequence. Present only for a command that is stored before it runs. */
   sourceSeq: z.int().optional(),
   target: z.object({ owner: z.string(), actor: z.string(), lifecycleUid: z.string() }).optional(),
   args: z.unknown(),
@@ -38,7 +38,7 @@ export const ArgumentLimits = z.record(
 /** By argument name: `max` caps a number, and `only` removes all other items from a list of strings. */
 export type ArgumentLimits = z.infer<typeof ArgumentLimits>;
 
-/** Limits that a guard has signed for one request. */
+/** Limits that a guard has signed for one request. `requestDigest` is the canonical digest of its `GuardRequest`. */
 export const Obligations = z.strictObject({
   space: z.string(),
   requestDigest: z.string(),
@@ -66,7 +66,10 @@ export const GUARD_CLUSTER = defineCluster({
   commands: [{ name: "decide", class: "ephemeral", effect: "write", input: GuardRequest, output: GuardAnswer }],
 });
 
-/** Returns arguments with smaller numbers and shorter lists. Throws `permission-denied` if a limit does not fit. */
+/**
+ * Returns the arguments with numbers capped and lists filtered. Throws `permission-denied` if a limited
+ * argument is missing or of another type, or if no item of a list is allowed.
+ */
 export function applyLimits(args: unknown, limits: ArgumentLimits): unknown {
   if (Object.keys(limits).length === 0) return args;
   const fields = isObject(args) ? args : {};

@@ -9,6 +9,7 @@ export type LentCommand = {
   readonly instanceId?: string | undefined;
   readonly command: string;
   readonly target?: TargetBlock | undefined;
+  /** Whether the command's class is `journal`, so that it is submitted instead of called. */
   readonly journal: boolean;
   /** The capability that the command requires. */
   readonly capability: string;
@@ -16,6 +17,7 @@ export type LentCommand = {
 
 export type Rights = {
   readonly commands: LentCommand[];
+  /** The records and events that may be read. `subtree` is a dotted prefix, such as `record.build`. */
   readonly reads: { readonly endpoint: string; readonly subtree: string }[];
   /** For each part of the handle that allows nothing, the reason. */
   readonly withheld: string[];

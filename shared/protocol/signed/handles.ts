@@ -27,7 +27,10 @@ export const HandleHolder = z.strictObject({
 });
 export type HandleHolder = z.infer<typeof HandleHolder>;
 
-/** A partial target is invalid, because ignoring part of it would grant more than was signed. */
+/**
+ * A command with no target, with a target owner and a target mode (`authz`, by default `owner`), or with one lifecycle
+ * as its target. A partial target is invalid, because ignoring part of it would grant more than was signed.
+ */
 export const HandleCommand = z.union([
   z.strictObject({ name }),
   z.strictObject({ name, targetOwner, authz: z.enum(["owner", "child", "ledger"]).optional() }),

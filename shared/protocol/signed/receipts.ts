@@ -11,7 +11,9 @@ const request = { space: z.string(), endpoint: z.string(), command: z.string(), 
 export const Receipt = z.strictObject({
   v: z.literal(1),
   ...request,
+  // The submission's stream sequence.
   sourceSeq: count,
+  // `id` is the principal that the instance runs as, in the form `OWNER.ACTOR`.
   instance: z.strictObject({ id: z.string(), instanceId: z.string(), epoch: count }),
   schemaDigests: z.strictObject({ input: digest, output: digest }),
   argsDigest: digest,

@@ -21,6 +21,7 @@ export const SessionGrant = z.strictObject({
   instanceId: z.string().regex(LIFECYCLE_UID),
   epoch: count,
   holder: HandleHolder.extend({ epoch: count }),
+  /** The holder sends on `in`, and the manager on `out`. */
   subjects: z.strictObject({ in: z.string(), out: z.string() }),
   /** How many unacknowledged frames each side may send. */
   window: z.int().min(4).max(1024),
@@ -36,7 +37,10 @@ export type EndReason = z.infer<typeof EndReason>;
 const frame = <const K extends string, S extends z.ZodRawShape>(k: K, shape: S) =>
   z.object({ k: z.literal(k), ...shape });
 
-/** Control frames have no sequence number and do not count against `window`. `ack` is also the heartbeat. */
+/**
+ * Control frames have no sequence number and do not count against `window`. `ack` is also the heartbeat, and gives the
+ * total numbers of other frames that its sender has consumed and sent.
+ */
 export const ControlFrame = z.discriminatedUnion("k", [
   frame("ack", { consumed: count, sent: count }),
   frame("end", { reason: EndReason }),
@@ -57,7 +61,10 @@ export const ViewerFrame = z.discriminatedUnion("k", [
 ]);
 export type ViewerFrame = z.infer<typeof ViewerFrame>;
 
-/** Sent by the manager. `resize` starts a new copy of the screen, and `drop` reports output that was skipped. */
+/**
+ * Sent by the manager. `resize` starts a new copy of the screen, `drop` reports output that was skipped, `entry` is a
+ * transcript entry, and `rejected` says why a frame from the client failed.
+ */
 export const AgentFrame = z.discriminatedUnion("k", [
   Data,
   Resize,

@@ -30,6 +30,7 @@ export const TRAIT_CLUSTER = defineCluster({
   revision: 1,
   commands: [
     { name: "traits", ...read, input: DeclaredTrait.pick({ endpoint: true }), output: z.array(TraitStatus) },
+    // Fails unless the trait has a valid signature.
     { name: "trait-check", ...read, input: DeclaredTrait },
     { name: "trait-add", class: "ephemeral", effect: "write", input: TraitStatement },
   ],

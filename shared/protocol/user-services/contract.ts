@@ -18,6 +18,7 @@ const variant = <const Op extends string, Shape extends z.ZodRawShape>(op: Op, s
 
 export const ServiceStatus = z.object({
   endpoint,
+  /** Distinguishes the instances of one endpoint. */
   name,
   instanceId,
   /** The actor that may host it, as `owner.actor`. */
@@ -44,9 +45,12 @@ export const ServiceArgs = z.discriminatedUnion("op", [
   variant("propose", { endpoint, name, clusterDigests, artifacts }),
   variant("status", { instanceId }),
   variant("register", { instanceId, request: z.union([ServiceRegisterArgs, ServiceRenewArgs]) }),
+  // The service's host asks what `caller` may call.
   variant("view", { instanceId, caller: LifecycleRef }),
   variant("list", { cursor: count.optional() }),
+  // Without `name`, applies to every instance of the endpoint.
   variant("revoke", { endpoint, name: name.optional() }),
+  // Replaces the commands that `actor` may call. The default is all approved commands, and `[]` allows none.
   variant("allow", { endpoint, actor, commands: z.array(z.string().max(64)).max(64).optional() }),
   variant("callers", { endpoint }),
 ]);
@@ -75,6 +79,7 @@ export const SERVICE_CLUSTER = defineCluster({
 
 /** Steps on a service's instance authority. `stage` freezes the instance's gate, and `activate` opens it. */
 export const AuthorityStep = z.discriminatedUnion("op", [
+  // Only checks that the operator has assigned the endpoint name to this owner.
   variant("check-name", {}),
   variant("stage", { userKey }),
   variant("activate", { userKey, epoch: count, registrationRevision: count }),

@@ -40,6 +40,7 @@ export type AttemptDeps = Executor & {
   readonly onChange: (attempt: Attempt) => void;
 };
 
+/** An accepted submission as JetStream delivered it. `work` identifies it, and `fact` contains its request. */
 export type Delivery = {
   readonly work: Work;
   readonly fact: AcceptanceFact;

@@ -26,6 +26,7 @@ export async function awaitCheckpoint<T>(
 ): Promise<T> {
   const { timeoutMs, prompt = name, schema } = options;
   if (!Number.isSafeInteger(timeoutMs) || timeoutMs < 1) throw badRequest("timeoutMs must be a positive integer");
+  // The token is the checkpoint's ID. Every attempt at this goal derives the same one.
   let token = derivedId([goal.from, goal.caller.uid, goal.goalId, goal.seq, name]);
   let deadline = Date.now() + timeoutMs;
   let question = prompt;
@@ -96,7 +97,7 @@ function termsOf(
   { schema, approval }: CheckpointOptions<unknown>,
 ): CheckpointTerms {
   const answer = schema && { schema: permissiveSchema(schema) };
-  // The caller is not the holder of an approval, because it could then approve its own request.
+  // A holder may answer without the `approve` capability, so an approval has none: the caller could approve itself.
   return approval === true
     ? { ...answer, approval: { prompt, owner: caller.principal.owner, source: `goal ${goalId}` } }
     : { ...answer, holder: { id: from, lifecycleUid: caller.uid } };

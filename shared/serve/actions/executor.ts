@@ -1,9 +1,9 @@
 /**
  * Runs an endpoint's journal commands on one instance (§13.4).
  *
- * All instances share a consumer of the endpoint's decisions, in the facts stream (`epf`). An instance keeps each
- * acceptance unacknowledged, with heartbeats, until the work has a result. If the instance dies, the broker delivers
- * the acceptance to another.
+ * The provisioner stores its decision on each submission, an acceptance or a rejection, in the facts stream (`epf`).
+ * All instances share a consumer of these decisions. An instance keeps each acceptance unacknowledged, with
+ * heartbeats, until the work has a result. If the instance dies, the broker delivers the acceptance to another.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { mapConcurrent } from "../../async/map-concurrent.ts";
@@ -78,7 +78,7 @@ export class GoalExecutor {
     const { space, endpoint, link } = this.#deps;
     if (this.#stopping !== undefined || nc.isClosed() || nc.isDraining()) return;
     link.use(nc);
-    // The provisioner sends a work key here. Echoing it confirms that this process is running that work.
+    // The provisioner sends a `workKey` here. Echoing it confirms that this process is running that work.
     const { signal } = executorSubjects(space, this.#deps);
     nc.subscribe(signal, {
       callback: (error, message) => {

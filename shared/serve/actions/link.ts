@@ -1,4 +1,4 @@
-/** An executor's requests to the provisioner. They move to a new connection when the instance renews its credential. */
+/** Sends a goal executor's requests to the provisioner, on the instance's current connection. */
 import { type NatsConnection, nuid } from "@nats-io/transport-node";
 import { backoffDelay } from "../../async/backoff.ts";
 import { pause } from "../../async/wait.ts";
@@ -11,12 +11,13 @@ import { type ExecutorRequest, Instruction } from "../../protocol/journal/execut
 import { type Executor, executorSubjects } from "../../protocol/journal/subjects.ts";
 
 export type Link = {
+  /** Sets the connection: before the first request, and again when the instance renews its credential. */
   readonly use: (nc: NatsConnection) => void;
-  /** Retries until the provisioner answers. Returns `drop` once the link is closed. Never rejects. */
+  /** Retries until the provisioner answers. Never rejects. Once closed, returns `drop`: stop without acknowledging. */
   readonly ask: (message: ExecutorRequest) => Promise<Instruction>;
-  /** Sends an acknowledgement. If it is lost, the broker redelivers. */
+  /** Sends a JetStream acknowledgement. If it is lost, the broker redelivers. */
   readonly ack: (subject: string, body: string) => void;
-  /** Publishes to a stream once, and waits until it is stored or has failed. */
+  /** Publishes to a stream and waits until the message is stored. A failure goes to `onFault` and is not retried. */
   readonly append: (subject: string, bytes: Uint8Array) => Promise<void>;
   readonly close: () => void;
 };

@@ -18,7 +18,7 @@ export type PullOptions = {
   /** How many more messages the receiver can take. Call `fill` when this grows. */
   readonly capacity: () => number;
   readonly onMessage: (message: Msg) => void;
-  /** Called when a pull fails, because the consumer may be missing. */
+  /** Called when a pull fails, so that the caller can have a missing consumer created again. */
   readonly onFailure: () => void;
 };
 
@@ -34,6 +34,7 @@ const PULL = Buffer.from(JSON.stringify({ batch: 1, expires: EXPIRES_MS * 1e6 })
 export function startPulling({ nc, subject, capacity, onMessage, onFailure }: PullOptions): Puller {
   const inbox = newInbox(nc);
   const idle = deferred<void>();
+  // `outstanding` counts unanswered pulls. `backlog` is how many messages were still waiting at the last delivery.
   let [outstanding, backlog] = [0, 0];
   let isStopped = false;
 

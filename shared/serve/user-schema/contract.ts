@@ -8,9 +8,9 @@ import { permissiveSchema, standardSchema } from "./publish.ts";
 
 /**
  * Zod's standard JSON Schema can reject values that the Zod schema accepts, as with `z.coerce`. The provisioner
- * validates an action's input with the published schema alone, so that input is published in a permissive form. Every
- * other schema keeps its standard form. If that may reject too much, it is listed as approximate, and callers skip
- * their own check.
+ * validates a `journal` command's input (`isSubmitted`) with the published schema alone, so that input is published in
+ * a permissive form. Every other schema keeps its standard form. If the two forms differ, the schema is listed as
+ * approximate, and callers do not validate against it.
  */
 export function compileUserContract(
   clusters: readonly ClusterDeclaration[],

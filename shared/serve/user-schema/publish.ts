@@ -1,6 +1,6 @@
 /**
- * Converts a user's Zod schema to the JSON Schema that is published for it. Whatever callers could not check is left
- * out, because the host validates with the Zod schema itself.
+ * Converts a user's Zod schema to the JSON Schema that is published for it. Constraints that callers could not check
+ * are left out, because the endpoint's process validates with the Zod schema itself.
  *
  * Invariants
  * 1. If Zod's own output is a valid contract schema and is the same at every start, `standardSchema` returns it
@@ -49,6 +49,7 @@ function convert(root: z.ZodType, isPermissive: boolean): Json {
 /** Types that no JSON value satisfies. */
 const NON_JSON_TYPES: ReadonlySet<string> = new Set(["bigint", "date", "function", "map", "nan", "set", "symbol"]);
 
+/** Zod calls this for a type that has no JSON Schema. Returns a substitute, or throws if no JSON value fits. */
 function unrepresentable({ zodSchema, path }: { zodSchema: Schema; path: (string | number)[] }): JsonSchema {
   const { type } = definitionOf(zodSchema);
   if (type === "void" || type === "undefined") return { type: "null" };
@@ -60,6 +61,7 @@ function unrepresentable({ zodSchema, path }: { zodSchema: Schema; path: (string
   );
 }
 
+/** Whether the default is generated, like a timestamp. Publishing it would change the digest at each start. */
 function hasVaryingDefault(schema: Schema): boolean {
   const definition = definitionOf(schema);
   if (definition.type === "default" || definition.type === "prefault") return isVarying(() => definition.defaultValue);
@@ -95,12 +97,13 @@ function acceptsMore(schema: Schema): boolean {
   const definition = definitionOf(schema);
   return (
     coerces(schema) ||
+    // A check that changes the value, such as `.trim()`.
     hasCheck(schema, "overwrite") ||
     definition.type === "catch" ||
     (definition.type === "pipe" && definition.in._zod.def.type === "transform") ||
     (definition.type === "record" && definition.mode === "loose") ||
     (definition.type === "intersection" && hasStrictObject(schema)) ||
-    // Without their refinements, more than one alternative may match.
+    // `z.xor` needs exactly one match, but JSON Schema lacks Zod's refinements, so several alternatives may match.
     schema instanceof z.core.$ZodXor ||
     // Zod checks these with a parser that accepts more than the pattern, such as `::ffff:10.0.0.1`.
     formatsOf(schema).some(({ format }) => format === "ipv6" || format === "cidrv6")

@@ -38,6 +38,7 @@ export async function chatBearer(
   const who = principalOf(holder);
   const head = await readRow(ledger, "records", ledgerKey.head(who), HeadRow);
   const credentialId = head?.value.currentCredentialId ?? rootCredentialId(lifecycleUid, 1);
+  // `act` is the JWT claim that identifies the actor.
   const act = { ...who, lifecycleUid, credentialId };
   const checked = await authority.check(act);
   if (!checked.ok) throw denied(checked);

@@ -12,6 +12,7 @@ export type Chat = {
   readonly open: (request: OpenChatInput) => Promise<ChatSession>;
   /** Finds a session's holder row by its owner and the hash of its secret. Throws `not-found` if there is none. */
   readonly holder: (key: ChatHolderKey) => Promise<ChatHolderRow>;
+  /** Mints a bearer token that expires no later than the caller's ID token (`idTokenExpires`, in Unix seconds). */
   readonly bearer: (holder: ChatHolderRow, idTokenExpires: number) => Promise<ChatBearer>;
   readonly retire: (key: ChatHolderKey) => Promise<RetiredChat>;
 };

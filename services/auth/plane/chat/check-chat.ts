@@ -16,7 +16,10 @@ import { actorOf, readHolder, readSession, sessionName } from "./dependencies.ts
 /** The claims that every bearer has. Any other claim belongs to a view or scope. */
 const IDENTITY_CLAIMS: ReadonlySet<string> = new Set(["owner", "actor", "lifecycleUid", "credentialId", "name"]);
 
-/** Returns the session as an actor row, or `undefined` if it does not exist. Throws if it may not connect. */
+/**
+ * Returns the session as an actor row, or `undefined` if it does not exist. Throws if it may not connect. `act` holds
+ * the verified bearer's identity claims.
+ */
 export async function readChatGrant(
   deps: Pick<PlaneDeps, "ledger" | "now">,
   act: BearerAct,

@@ -1,6 +1,6 @@
 /**
  * A chat session takes its permissions from its parent, the user's `cli` actor (§10). It stores a pin, a fingerprint of
- * the parent's grant when it was opened, and can connect only while that pin still matches.
+ * the parent's grant at the session's start, and can connect only while that pin still matches.
  *
  * Invariant: two pins match only if the lifecycle, head revision and entire actor row are the same. A pin that stops
  * matching never matches again.

@@ -70,7 +70,7 @@ export async function settleFenced(deps: ChatDeps, holder: Row<ChatHolderRow>): 
   }
 }
 
-/** Releases a slot that was taken while the session was being retired. */
+/** Releases a quota slot that an open request took while a concurrent retirement may have missed it. */
 export async function releaseSlotIfRetired(deps: ChatDeps, holderKey: ChatHolderKey): Promise<void> {
   const found = await readHolder(deps, holderKey);
   if (found?.value.state !== "retired") return;

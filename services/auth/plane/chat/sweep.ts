@@ -27,6 +27,7 @@ const PASS_MS = pollInterval(15_000);
 /** Events contain no secrets. */
 export type SweepEvent =
   | { readonly kind: "settled" | "compacted"; readonly actor: string }
+  /** The retirement is unfinished, for the reason in `remains`. A later scan resumes it. */
   | { readonly kind: "waiting"; readonly actor: string; readonly remains: string }
   /** Another writer changed the row first. This is not an error. */
   | { readonly kind: "moved"; readonly actor: string }

@@ -1,4 +1,4 @@
-/** Routes the requests on the control socket. `status` and `stop` work at once; the rest wait for the agent to start. */
+/** Routes requests on a runner's control socket. `status` and `stop` work at once; the rest await the agent's start. */
 import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import type { Controls, RunnerContext, StopReason } from "../context.ts";
 import { readTranscript } from "../transcript.ts";
@@ -29,7 +29,10 @@ export function dispatch(
   };
 }
 
-/** A slow reader misses entries, which shows as a gap in their sequence numbers. */
+/**
+ * Serves `attach` for an agent without its own handler: sends the latest transcript entries, then new ones. A slow
+ * reader can miss entries, which shows as a gap in their sequence numbers.
+ */
 function streamTranscript({ dir, transcript }: RunnerContext, frames: ReplyStream<AttachFrame>): void {
   let after: number | undefined;
   const send = (entry: TranscriptEntry): void => {

@@ -19,9 +19,9 @@ export type Launch = {
   readonly cwd: string;
   /** Starts a new conversation instead of reopening the last one. */
   readonly fresh?: boolean | undefined;
-  /** Runs the agent program as this user. The runner keeps the manager's, so the agent cannot control it. */
+  /** Runs the agent program as this user. The runner stays the manager's user, so the agent cannot control it. */
   readonly user?: OsUser | undefined;
-  /** Shown in the agent's presence. */
+  /** Identifies the environment in which the agent runs. Shown in the agent's presence. */
   readonly environment?: string | undefined;
   readonly timings?: Partial<Timings>;
   /** A directory of built programs to use instead of this installation's. */
@@ -51,7 +51,9 @@ export const DEFAULT_TIMINGS = {
   quietMs: 2000,
   /** How long an agent may take to connect to our tools before it gets a warning. */
   toolsMs: 10_000,
+  /** How long a permission request waits for a decision before it is denied. */
   approvalMs: 30 * 60_000,
+  /** How long the agent may take to become ready before its start fails. */
   startMs: 120_000,
 };
 export type Timings = typeof DEFAULT_TIMINGS;
@@ -87,7 +89,7 @@ export type RunnerStatus = {
 /** A workflow's `turn`, or with `schema` its `ask`. */
 export type WorkflowTurn = {
   readonly id: string;
-  /** The caller as `owner.actor`, which `acceptFrom` must allow. */
+  /** The caller as `owner.actor`, which the persona's `acceptFrom` must allow. */
   readonly from: string;
   readonly run?: string | undefined;
   readonly step?: string | undefined;
@@ -101,6 +103,7 @@ export type WorkflowTurn = {
   readonly traceparent?: string | undefined;
 };
 
+/** `to` names the agent that a `handoff` is for. `answered` and `unanswered` apply to a turn with a `schema`. */
 export type TurnOutcome =
   | { readonly status: "done" | "blocked" | "handoff"; readonly to?: string; readonly note?: string }
   | { readonly status: "answered"; readonly value: { readonly [field: string]: Json } }
@@ -130,12 +133,14 @@ export type Commands = {
   /** Starts no more turns until `resume`, even after a restart. */
   pause(args: { readonly reason?: string }): void;
   resume(args: object): void;
-  /** Replies when the turn has ended. A repeated id joins the turn or gets its stored result. */
+  /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
   cancelTurn(args: { readonly id: string }): void;
+  /** Allows or denies the `PermissionRequest` with this id. */
   decide(args: { readonly id: string; readonly allow: boolean; readonly by?: string }): void;
   /** Queues a turn whose answer goes only to the transcript. */
   prompt(args: { readonly from: string; readonly text: string }): void;
+  /** Writes keystrokes to the agent's terminal. */
   input(args: { readonly from: string; readonly data: string }): void;
   resize(args: { readonly cols: number; readonly rows: number }): void;
   join(args: { readonly channel: string }): Promise<void>;

@@ -1,4 +1,7 @@
-/** Both ends of the control socket. Only the manager's user can open it, so its messages are not validated. */
+/**
+ * Both ends of the control socket, a Unix socket on which an agent's runner serves the manager, one JSON value per
+ * line. Only the manager's OS user can open it, so its messages are not validated.
+ */
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
 import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";

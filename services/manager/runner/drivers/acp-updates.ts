@@ -8,9 +8,9 @@ const MAX_INPUT_LENGTH = 500;
 
 export type TurnUpdates = {
   readonly add: (update: SessionUpdate) => void;
-  /** A permission request may give only the id of a tool call that an earlier update described. */
+  /** Fills in a tool call's fields from earlier updates, because a permission request may give only its id. */
   readonly complete: (toolCall: ToolCallUpdate) => ToolCallUpdate;
-  /** The text is the last passage that the agent wrote, without what it wrote before earlier tool calls. */
+  /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
   readonly finish: () => { readonly text: string; readonly tokens: number | undefined };
 };
 

@@ -58,7 +58,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       outage === "auth" ? (preset.signIn ?? "list the variable with its API key in the persona's env") : undefined;
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   });
+  // `passes` lists what the preset already gives to the program outside ACP.
   const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n`;
+  // An agent that continues another's work is also shown the end of that agent's transcript.
   const instructions = standing + readHistory(context.dir, launch.fresh);
   // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
   const instructed = createHash("sha256")

@@ -39,6 +39,7 @@ export async function startChild(context: RunnerContext): Promise<Child> {
   }
   // A broken pipe means that the program has exited, which is reported below.
   child.stdin.on("error", () => undefined);
+  // An ACP program's stdout carries the protocol, so it is not recorded as output.
   for (const stream of context.preset.driver === "acp" ? [child.stderr] : [child.stderr, child.stdout]) {
     const record = outputRecorder(context.transcript);
     stream
@@ -74,7 +75,7 @@ export function superviseProgram(context: RunnerContext, pid: number, exited: Pr
   });
 }
 
-/** A failed spawn leaves no log to read, so its error quotes the program. */
+/** An agent that fails to start leaves no log to read, so its error quotes the program's last output. */
 function lastOutput({ dir, transcript }: RunnerContext): string {
   transcript.flush();
   const entries = readTranscript(dir, { limit: 5 });

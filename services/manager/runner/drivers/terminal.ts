@@ -84,7 +84,10 @@ export function openTerminal(context: RunnerContext): TerminalDriver {
   };
 }
 
-/** Peers' text is inside JSON strings. The escapes keep a shell from expanding it there. */
+/**
+ * Returns the prompt as one line to type, or a line that names a file with the prompt if it is too long. Other actors'
+ * text is inside JSON strings, where the escapes keep a shell from expanding it.
+ */
 function typedForm({ dir, launch }: RunnerContext, text: string): string {
   const line = text.replace(/\n+/g, " ").replace(/[$`!]/g, (match) => `\\u00${match.charCodeAt(0).toString(16)}`);
   if (Buffer.byteLength(line) <= MAX_TYPED_BYTES) return line;
@@ -118,7 +121,8 @@ function emulateScreen(pty: Pty.IPty): Pick<TerminalDriver, "attach" | "resize">
       }
     });
   });
-  // Programs wait for answers to queries such as the cursor position. A viewer's terminal gives its own.
+  // Programs wait for answers to queries such as the cursor position. The emulator answers only if no viewer's
+  // terminal is there to do so.
   screen.onData((answer) => {
     if (viewers.size === 0) pty.write(answer);
   });

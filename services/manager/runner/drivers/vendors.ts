@@ -4,7 +4,7 @@ import type { ConditionCode } from "./driver.ts";
 /** ACP's JSON-RPC error code for a missing sign-in. */
 const AUTH_REQUIRED = -32000;
 
-/** Each row matches the HTTP status or error text that an agent passes on from its provider. The first match wins. */
+/** Each row matches the HTTP status or error text that an agent passes on from its model API. The first match wins. */
 const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ["auth", /^40[13]$/, /api[ _-]?key|unauthori[sz]ed|unauthenticated|authentication/i],
   ["billing", /^402$/, /insufficient[ _](?:quota|balance|credits)|credit balance/i],

@@ -43,7 +43,10 @@ const abilities: Abilities = {
   },
 };
 
-/** A prompt ends with a heading and the JSON lines of the message that the turn is for. */
+/**
+ * A prompt ends with a heading (see `../turns/prompts.ts`) and the JSON lines of the message that the turn is for.
+ * Under the heading "Channel posts", they need no answer.
+ */
 async function takeTurn({ prompt }: { prompt: { text: string }[] }): Promise<PromptResponse> {
   turn = new AbortController();
   const lines = prompt.flatMap(({ text }) => text.split("\n"));

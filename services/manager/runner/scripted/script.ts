@@ -1,12 +1,13 @@
 /** What the scripted agent does in place of a language model. It never touches a file or runs a command. */
 import type { CallTool } from "./json-rpc.ts";
 
-/** One of the JSON lines in a prompt. */
+/** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
 export type Line = {
   readonly kind: string;
   readonly name?: string;
   readonly text?: string;
   readonly step?: string;
+  /** The type of each field, if a structured answer is required. */
   readonly schema?: Record<string, string>;
 };
 
@@ -59,7 +60,7 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
   ],
 ];
 
-/** Returns the turn's final text. */
+/** Returns the turn's final text. If `isReply`, the line answers a message from this agent, and is only quoted. */
 export async function respond(agent: Abilities, line: Line, isReply: boolean): Promise<string> {
   const text = (line.text ?? "").replace(/^(?:@\w+[:,]? |\[scripted\] )/, "").trim();
   if (isReply) return `${line.name} says: ${text}`;

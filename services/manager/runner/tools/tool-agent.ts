@@ -1,5 +1,6 @@
 /**
- * Adapts the common MCP tools to a managed agent: reads obey `acceptFrom`, and sends are linked to the current turn.
+ * Adapts the common MCP tools to a managed agent: reads show only the senders that its persona's `acceptFrom` allows,
+ * and sends are linked to the current turn.
  */
 import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/async/wait.ts";

@@ -21,6 +21,7 @@ export function parseAnswer(text: string, schema: Readonly<Record<string, string
     throw badRequest("the answer is not valid JSON", next);
   }
   if (typeOf(value) !== "record") throw badRequest("the answer is not an object", next);
+  // Starting at depth 4 leaves room within the nesting limit for the documents that will contain the answer.
   const unsupported = nonJsonPath(value, "value", 4);
   if (unsupported !== undefined) throw badRequest(`${unsupported} is out of range or nested too deeply`, next);
   const answer = value as Record<string, Json>;

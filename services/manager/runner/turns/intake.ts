@@ -1,4 +1,4 @@
-/** Reads the agent's inbox into its queue, and applies `acceptFrom`, `muted` and `quiet`. */
+/** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
 import { createHash, randomUUID } from "node:crypto";
 import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
 import type { Session } from "../../../../shared/client/session/types.ts";
@@ -19,12 +19,13 @@ const OVERFLOW_DELAY_MS = 30_000;
 /** A refused role request is first offered again, because another holder of the role may accept its sender. */
 const ROLE_OFFERS = 4;
 
+/** Identifies a message across redeliveries. If it has no id, its stream sequence is used, or else a random value. */
 export function keyOf({ kind, from, id, receivedSeq, ts }: InboxItem): string {
   const identity = JSON.stringify([kind, from.id, id === "" ? [receivedSeq ?? randomUUID(), ts] : id]);
   return createHash("sha256").update(identity).digest("base64url").slice(0, 22);
 }
 
-/** Passes each message to `receive` until the session ends or the returned function is called. */
+/** Passes posts and direct messages to `receive` until the session ends or the returned function is called. */
 export function readInbox(
   session: Session,
   receive: (item: InboxItem) => Promise<void> | void,

@@ -3,7 +3,7 @@ import type { Persona } from "../../../../shared/agents/persona.ts";
 import type { StoredState, Usage } from "./store.ts";
 
 const HOUR_MS = 3_600_000;
-/** Stops agents that keep prompting each other. It does not apply to the scripted agent, which costs nothing. */
+/** Stops agents that keep prompting each other. It does not apply to the preset `scripted`, which costs nothing. */
 const DEFAULT_TURNS_PER_HOUR = 300;
 const BUCKETS_PER_WINDOW = 60;
 

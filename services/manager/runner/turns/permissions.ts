@@ -1,4 +1,7 @@
-/** Applies the persona's `permissions` to tool calls. Open requests appear in the status, for the manager to decide. */
+/**
+ * Applies the persona's `permissions` to tool calls. Open requests appear in the runner's status. The manager turns
+ * each into an approval for the agent's owner, and passes the answer to `decide`.
+ */
 import { randomUUID } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../context.ts";

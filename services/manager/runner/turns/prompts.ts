@@ -24,6 +24,7 @@ export const Heading = {
   Retry: "An earlier attempt at this was cut short. Check what is already done before you repeat it.",
 } as const;
 
+/** For a peer's reply to a question that the agent asked while it worked on a request from `requester`. */
 export const delegatedReplyHeading = (requester: string): string =>
   `A reply to what you asked for ${requester}. Your answer goes to ${requester}:`;
 

@@ -10,6 +10,7 @@ import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
 import { type Input, type Store, pushBounded } from "./store.ts";
 
+/** Acknowledges or returns the broker's delivery of an input. Unrelated to a goal's signed receipt. */
 export type Receipt = Pick<InboxItem, "ack" | "nak">;
 
 const MAX_HANDLED = 512;
@@ -17,6 +18,7 @@ const MAX_POSTS_PER_TURN = 50;
 const MAX_POSTS_LENGTH = 32 * 1024;
 const MAX_SAVED_LENGTH = 256 * 1024;
 
+/** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
 export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === "quiet-post";
 
 /** Returns the leading inputs whose text fits in `maxLength`, but at least one. */
@@ -41,7 +43,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     return Array.from(this.#entries.values(), ({ input }) => input);
   }
 
-  /** Returns true if the message is a redelivery of one that is queued or handled, and takes care of its receipt. */
+  /** Returns true for a redelivery. A queued input gets the new receipt, and a handled one is acknowledged again. */
   mergeRedelivery(key: string, receipt: Receipt): boolean {
     const entry = this.#entries.get(key);
     if (entry !== undefined) entry.receipt = receipt;
@@ -77,7 +79,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     }
   }
 
-  /** Undefined if the input was never part of a failed turn. */
+  /** The input's failure count. Undefined if it was never part of a failed turn. */
   failures(input: Input): number | undefined {
     return this.#store.state.failures.find(([key]) => key === input.key)?.[1];
   }
@@ -89,7 +91,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     this.#store.saveSoon();
   }
 
-  /** Returns the next turn's inputs, with posts last, and when that turn is due. */
+  /** Returns the next turn's inputs, with posts last, and when that turn is due. Posts alone wait `batchMs`. */
   next(batchMs: number): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
     const all = this.all();
     const failed = all.find((input) => this.failures(input) !== undefined);

@@ -25,6 +25,7 @@ export function isAddressed(item: InboxItem, name: string): boolean {
 /** Returns the message as a request, or undefined if its sender expects no answer. */
 export function requestOf(item: InboxItem, me: Session["me"]): Request | undefined {
   const isNotice = item.kind === "dm" && item.notice !== undefined;
+  // The kind `ask` is a role request, which expects an answer even if it has `replyTo`.
   const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item);
   const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
   if (isNotice || isReply || isAutomatic || item.from.id === me.id || !isAddressed(item, me.name)) return undefined;
@@ -43,6 +44,7 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
   const match = delegations.find(({ id, to, at }) =>
     isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
   );
+  // Clear `to`, so that later direct messages without `replyTo` from this peer are not taken as answers too.
   if (match !== undefined) match.to = undefined;
   return match?.request;
 }

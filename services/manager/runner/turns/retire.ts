@@ -14,7 +14,10 @@ const SILENCE_MS = 400;
 const MAX_READ_MS = 3000;
 const CONNECT_MS = 5000;
 
-/** Best effort: retirement goes ahead even if a sender cannot be told. Role requests stay for other holders. */
+/**
+ * Declines the messages that the runner saved as unread, then those still in the inbox. Role requests (`ask`) stay for
+ * other holders. Best effort: retirement goes ahead even if a sender cannot be told.
+ */
 export async function declineUnreadMessages(session: Session, { state, save }: Store): Promise<void> {
   const notified = new Set(state.handled);
   const sends: Promise<void>[] = [];
@@ -49,7 +52,7 @@ const ignore = (): void => undefined;
 
 /**
  * Runs `declineUnreadMessages` on a new session, for an agent whose runner is gone. Call it before revoking the
- * credential.
+ * agent's credential, which the session uses.
  */
 export async function notifyRetired(dir: string): Promise<void> {
   const options = managedAgent(join(dir, AgentFile.Access));

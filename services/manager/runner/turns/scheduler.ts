@@ -21,6 +21,7 @@ export class Scheduler {
   readonly #context: TurnContext;
   readonly #driver: Driver;
   #turn: Turn | undefined;
+  /** The last turn, if it failed and its inputs will be tried again. `count` is the number of failures in a row. */
   #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
   #timer: NodeJS.Timeout | undefined;
   #fetchesRole = false;
@@ -53,7 +54,7 @@ export class Scheduler {
     this.#advance();
   }
 
-  /** Also retries a failed turn at once, and starts the count again if a limit was reached. */
+  /** Also retries a failed turn at once, and resets the turn and token usage if a persona's limit was reached. */
   resume(): void {
     const { store, launch } = this.#context;
     if (reachedLimit(launch.persona, store.state, Date.now())) Object.assign(store.state, { turns: [], tokens: [] });

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
-/** A message whose sender expects an answer. `channel` is set for a mention. */
+/** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
 export type Request = {
   readonly id: string;
   readonly from: string;
@@ -21,6 +21,7 @@ export type Delegation = {
 /** Something for the model to read. */
 export type Input = {
   readonly key: string;
+  /** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
   readonly kind: "request" | "role-request" | "reply" | "post" | "quiet-post" | "workflow";
   readonly from: string;
   readonly heading: string;
@@ -49,6 +50,7 @@ export type StoredState = {
   delegations: Delegation[];
   /** The files of stored workflow results. */
   results: string[];
+  /** Recent usage, counted against the persona's `maxTurnsPerHour` and `maxTokensPerDay`. */
   turns: Usage;
   tokens: Usage;
 };

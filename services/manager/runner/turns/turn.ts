@@ -27,7 +27,10 @@ export type TurnContext = RunnerContext & {
   readonly accepts: SenderFilter;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
-  /** Questions that are being sent. A quick reply can arrive before its question is recorded, so intake waits. */
+  /**
+   * Questions that the agent is sending to others. A quick reply can arrive before its question is recorded, so the
+   * handling of incoming messages waits for these.
+   */
   readonly sending: Set<Promise<unknown>>;
 };
 
@@ -38,10 +41,11 @@ const DEFAULT_TIMEOUT_MS = 30 * 60_000;
 const TIMEOUT_CHECK_MS = 1000;
 
 export class Turn {
-  /** `cotal_inbox` appends to these. */
+  /** What the model reads in this turn. The `cotal_inbox` tool appends any that it fetches during the turn. */
   inputs: readonly Input[];
-  /** The key of the input that the turn is for. */
+  /** The key of the first input, which is the one that the turn is for. */
   readonly key: string;
+  /** The message that the turn must answer, if its first input expects an answer. */
   readonly request: Request | undefined;
   /** Whether the model has answered `request` with a tool. */
   answered = false;
@@ -84,6 +88,7 @@ export class Turn {
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
     if (ending.ended === "normally") return this.#complete(ending.text);
+    // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
     else if (failures === MAX_FAILURES)
       return this.setAside("failed", `its turn failed ${MAX_FAILURES} times (${ending.message})`);
@@ -149,6 +154,7 @@ export class Turn {
     const { status, store, transcript } = this.#context;
     const { turns, tokens: total } = status.get();
     const { tokens } = result;
+    // A provider outage with no reported token usage does not count against the agent's limits.
     if (result.ended === "normally" || result.outage === undefined || tokens !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
     }

@@ -18,7 +18,8 @@ export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
   readonly get: (key: string) => WorkflowTurn | undefined;
   /**
-   * Settles a turn that ended without `cotal_yield` or `cotal_answer`. An unanswered ask with attempts left is retried.
+   * Takes the result from the agent's final text, if it called neither the `cotal_yield` nor the `cotal_answer` tool.
+   * An unanswered ask with attempts left is retried.
    */
   readonly settleWithText: (key: string, text: string) => void;
   /** Does nothing unless `key` names an open workflow turn. */
@@ -74,6 +75,7 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
   };
 }
 
+/** Only an ask has a `schema`. Its answer is the JSON object in the text. */
 function outcomeOf({ schema }: WorkflowTurn, text: string): TurnOutcome {
   if (schema === undefined) return { status: "done", note: text.slice(0, MAX_NOTE_LENGTH).toWellFormed() };
   if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
