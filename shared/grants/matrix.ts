@@ -162,7 +162,7 @@ export const PROFILES = {
     rows: remoteManagerRows,
   }),
   "control-manager": built<RemoteManagerScope>({
-    summary: "a platform's manager, which reports its status and runs nothing",
+    summary: "a remote manager that only reports its status and runs no agents",
     accounts: [Front],
     trusted: false,
     lifeSeconds: HOUR,
@@ -204,7 +204,7 @@ export const PROFILES = {
     rows: ledgerRows,
   }),
   registrar: built<HolderScope>({
-    summary: "asks the auth service to record a daemon's credentials",
+    summary: "the provisioner, when it asks the auth service to record a daemon's credentials",
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
@@ -387,7 +387,7 @@ export const PROFILES = {
     rows: servingCallerRows,
   }),
   "daemon-entrant": built<HolderScope>({
-    summary: "asks the ledger's writer to record a starting daemon's credentials",
+    summary: "a starting daemon, when it asks the ledger's writer to record its own credentials",
     accounts: [Front],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
@@ -427,7 +427,7 @@ export const PROFILES = {
   "run-admitter": unbuilt("admits one workflow run"),
   "retirement-requester": unbuilt("requests the retirement of one lifecycle"),
   // These would finish or cancel a retiring lifecycle's queued work (§13.1, §13.8), one credential per operation.
-  "commit-applier": unbuilt("commits the accepted result of a drained obligation"),
+  "commit-applier": unbuilt("commits the result of work that was accepted for a retiring actor"),
   "pool-route-reconciler": unbuilt("finishes routing drained work to its pool"),
   "effects-canceller": unbuilt("cancels effects of drained work"),
   "pool-cleaner": unbuilt("settles a retired lifecycle's work in the named pools"),

@@ -56,7 +56,7 @@ async function createServer(source: AgentSource, transport: ConfirmingTransport)
   const call = async (tool: Tool, args: Record<string, unknown>, context: ServerContext): Promise<CallToolResult> => {
     const { id, signal } = context.mcpReq;
     try {
-      const agent = await source.agent({ refresh: tool.refresh === true });
+      const agent = await source.agent({ refresh: tool.reloadPermissions === true });
       // Do not send anything for a call that was cancelled while connecting.
       signal.throwIfAborted();
       const text = await tool.run(args, {

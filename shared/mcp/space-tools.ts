@@ -19,7 +19,7 @@ export const SPACE_TOOLS: readonly Tool[] = [
     description: "Show your identity, permissions, joined channels and unread count.",
     input: NO_ARGUMENTS,
     readOnly: true,
-    refresh: true,
+    reloadPermissions: true,
     run: async (_, agent) => {
       const { session, permissions } = agent;
       const { space, id, name, mode } = session.me;
@@ -107,6 +107,7 @@ export const SPACE_TOOLS: readonly Tool[] = [
  */
 async function countUnread({ session, inbox }: Agent): Promise<number | "unknown"> {
   if (session.me.mode === "open") return inbox.buffered();
+  // `proof` is the SDK's name for delivery status.
   const pending = await session.proof.pending().catch(() => undefined);
   if (pending === undefined) return "unknown";
   let stored = 0;

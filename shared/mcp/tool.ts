@@ -35,7 +35,7 @@ export type Tool<Input extends z.ZodObject = z.ZodObject> = {
   readonly input: Input;
   readonly readOnly?: boolean;
   /** Whether to look up the agent's permissions again before running. */
-  readonly refresh?: boolean;
+  readonly reloadPermissions?: boolean;
   /** By default, everyone may use a tool. */
   readonly allowed?: (permissions: AgentPermissions) => boolean;
   run(args: z.output<Input>, context: ToolContext): Promise<string>;

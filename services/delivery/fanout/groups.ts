@@ -128,6 +128,7 @@ async function readGroupCount({ nc, space, setting }: GroupsOptions) {
 /** A cheap check that no regrouping is needed or in progress. Regrouping always starts with group 0. */
 async function isCountStable({ nc, space, setting }: GroupsOptions, groups: number): Promise<boolean> {
   const [first, wanted] = await Promise.all([readMarker(nc, { space, group: 0 }), setting()]);
+  // `of` is the group count in effect, and `state` is set only during regrouping.
   return wanted === groups && first.row?.of === groups && first.row.state === undefined;
 }
 

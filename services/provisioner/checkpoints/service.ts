@@ -1,6 +1,6 @@
 /**
- * Starts the timer writer and the reconciler for one space. Returns the handlers of the commands that write through the
- * same connection: those for checkpoints, approvals, records and user-owned services.
+ * Starts a space's state writer: the timer consumers and the reconciler. Returns the handlers of the commands that write
+ * through the same connection: those for checkpoints, approvals, records and user-owned services.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/async/timings.ts";

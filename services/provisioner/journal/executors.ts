@@ -146,7 +146,7 @@ export async function signalExecutor(
   }
 }
 
-/** A journal command that is not an action has no status. It only records that it ran, or that it never will. */
+/** An effect, here, is a journal command that is not an action. It records only that it ran, or that it never will. */
 async function handleEffect(journal: Journal, work: Accepted, request: WorkRequest): Promise<Instruction> {
   if (request.op === "check") return { next: "run" };
   if (request.op === "finish") {
@@ -156,6 +156,7 @@ async function handleEffect(journal: Journal, work: Accepted, request: WorkReque
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);
   if (stored === undefined && forced === undefined) return { next: "run" };
   // Do not run it: either its outcome is already stored, or it must end now and is recorded as cancelled.
+  // That record must name the retirement of the actor that the work targets. Without a target, its UID is empty.
   const target = work.fact.target?.lifecycleUid ?? "";
   const cancelled = { opId: managedRetirementOpId(target), target };
   await finishEffect(journal, work, stored ?? { outcome: "cancelled", cancelled, error: forced?.error });

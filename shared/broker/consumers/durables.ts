@@ -37,8 +37,8 @@ export type ConsumerSpec = { readonly stream: string; readonly name: string; rea
 const SECOND_NS = 1e9;
 /** Bounds the messages that a slow reader can hold. */
 const MAX_ACK_PENDING = 256;
-/** `max_waiting` for one actor: room for a session's outstanding pulls, plus some from a lost connection. */
-const MEMBER_WAITING = 64;
+/** `max_waiting` for one reader: room for its outstanding pulls, plus some from a lost connection. */
+const DEFAULT_WAITING = 64;
 /** `max_waiting` for a role. Larger, because all of its holders share one durable. */
 const ROLE_WAITING = 512;
 
@@ -61,7 +61,7 @@ export function dmConsumer(space: string, p: Principal, uid: string, startSeq: n
     dmDurable(p, uid),
     spaceSubjects(space).instTo(p),
     startingAt(startSeq),
-    MEMBER_WAITING,
+    DEFAULT_WAITING,
   );
 }
 
@@ -75,7 +75,7 @@ export function dlvConsumer(space: string, p: Principal, uid: string, startSeq?:
     dlvDurable(p, uid),
     spaceSubjects(space).dlv(p, uid),
     startSeq === undefined ? ALL : startingAt(startSeq),
-    MEMBER_WAITING,
+    DEFAULT_WAITING,
   );
 }
 
@@ -90,29 +90,29 @@ export function timerConsumers(space: string): { readonly requests: ConsumerSpec
   const { eptSchedule, eptFire } = spaceSubjects(space);
   const { requests, fires } = timerDurables(space);
   const consumer = (stream: string, name: string, filter: string): ConsumerSpec => {
-    const { config } = durable(stream, name, filter, ALL, MEMBER_WAITING);
-    const ackWait = RECORD_WRITER_ACK_SECONDS * SECOND_NS;
-    return { stream, name, config: { ...config, ack_wait: ackWait, max_batch: RECORD_WRITER_BATCH } };
+    const { config } = durable(stream, name, filter, ALL, DEFAULT_WAITING);
+    const ackWait = DAEMON_ACK_SECONDS * SECOND_NS;
+    return { stream, name, config: { ...config, ack_wait: ackWait, max_batch: DAEMON_BATCH } };
   };
   return { requests: consumer(eptRequest, requests, eptSchedule), fires: consumer(ept, fires, eptFire) };
 }
 
-const RECORD_WRITER_BATCH = 64;
+const DAEMON_BATCH = 64;
 /** Short, so that another writer takes over soon after a crash. */
-const RECORD_WRITER_ACK_SECONDS = 5;
+const DAEMON_ACK_SECONDS = 5;
 
 /** Instances' status reports (`epr` stream), to be written to the registry. `max_ack_pending` 1 keeps them in order. */
 export function recordWriterConsumer(space: string): ConsumerSpec {
   const name = recordWriterDurable(space, "svc");
-  const { stream, config } = durable(spaceNames(space).epr, name, statusReportFilter(space), ALL, MEMBER_WAITING);
+  const { stream, config } = durable(spaceNames(space).epr, name, statusReportFilter(space), ALL, DEFAULT_WAITING);
   return {
     stream,
     name,
     config: {
       ...config,
-      ack_wait: RECORD_WRITER_ACK_SECONDS * SECOND_NS,
+      ack_wait: DAEMON_ACK_SECONDS * SECOND_NS,
       max_ack_pending: 1,
-      max_batch: RECORD_WRITER_BATCH,
+      max_batch: DAEMON_BATCH,
     },
   };
 }

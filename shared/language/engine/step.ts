@@ -87,7 +87,7 @@ export class Step {
     return this.scope !== "" && walk.recorded.size > 0 ? walk.replayed() : undefined;
   }
 
-  /** The host's time, which may be behind the run clock after a move to another host. */
+  /** The later of the host's time and the run's clock, because the clock of a new host may be behind. */
   now(): number {
     return Math.max(this.branch.walk.host.now(), this.branch.clock);
   }

@@ -23,6 +23,7 @@ const MAX_ATTEMPTS = 8;
 export async function revokeFamily(store: LedgerStore, uid: string): Promise<readonly CredentialRow[]> {
   const gate = await readGate(store, uid);
   if (gate === undefined || gate.value.state === "open") throw gateNotClosed(uid, describeGate(gate?.value));
+  // The scan must include every write up to the one that closed the gate.
   const after = { key: ledgerKey.gate(uid), revision: gate.revision };
   const rows = await store.scan({ bucket: "auth", family: ledgerKey.credsOf(uid), after }, (key, row) => ({
     key,

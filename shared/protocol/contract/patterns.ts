@@ -3,7 +3,8 @@
  *
  * Patterns are ECMA-262 with the `u` flag. JavaScript's engine can take exponential time on one like `^(a+)+$`, and
  * such patterns are hard to detect, so all patterns run on RE2. Backreferences, repetition counts over 1000 and
- * lookaround are rejected, except for lookahead directly after a leading `^`.
+ * lookaround are rejected, except for lookahead directly after a leading `^`. Some syntax from other languages is
+ * also accepted, such as a leading `(?i)` and RE2's names for Unicode properties.
  *
  * Invariants
  * 1. An accepted pattern keeps its ECMA-262 meaning. Syntax that RE2 reads differently is rewritten first: `.`, `\s`,
@@ -31,7 +32,7 @@ export function compilePattern(source: string): BoundedPattern {
   const cacheBytes = Math.floor(SchemaLimit.patternStates / conditions.length);
   let size = 0;
   const tests = conditions.map(({ source: part, expected }) => {
-    // JavaScript spells some Unicode properties differently, so this check replaces each with `L`. RE2 checks them.
+    // JavaScript rejects some of RE2's property names, so this check replaces each with `L`. RE2 checks them later.
     if (!isValidSyntax(part.replace(/(\\[pP])\{[A-Za-z][\w=]*\}/g, "$1{L}"))) {
       throw invalidPattern(source, "is not a valid ECMA-262 regular expression");
     }
@@ -50,8 +51,8 @@ export function compilePattern(source: string): BoundedPattern {
 }
 
 /**
- * Whether every version of Cotal can run the pattern: it needs nothing from `pattern-dialects.ts`. This decides which
- * patterns a Zod schema publishes, so changing the answer changes the digests of registered contracts.
+ * Whether every version of Cotal can run the pattern: it has no lookahead or syntax from other languages. This decides
+ * which patterns a Zod schema publishes, so changing the answer changes the digests of registered contracts.
  */
 export function isPortablePattern(source: string): boolean {
   const escapes = source.match(/\\[pP]\{[^}]*\}|\\./gs) ?? [];
