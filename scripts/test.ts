@@ -58,7 +58,8 @@ function reportLeaks(outputs: string): number {
 function reportUnrecorded(outputs: string): number {
   const { unrecorded, issued, unchecked } = auditIssued(outputs);
   for (const credential of unrecorded) console.log(`Credential issued without a ledger row: ${credential}`);
-  const note = unchecked === 0 ? "" : `, ${unchecked} not checked because their broker had stopped`;
+  const note =
+    unchecked === 0 ? "" : `, ${unchecked} not checked because their broker had stopped or their row had expired`;
   console.log(`Credential audit: ${issued} issued${note}`);
   return unrecorded.length;
 }

@@ -50,6 +50,9 @@ const EXTENDED = [
   "test/e2e/cli-{approvals,goals,pool,serving}.test.ts",
 ];
 
+/** Long tests that need both cores of a small machine, and so run alone. */
+const SATURATING = ["test/long/{fanout,load}-kills.test.ts"];
+
 /** The longest files of their projects. */
 export const START_FIRST = [
   "test/e2e/*",
@@ -102,12 +105,8 @@ const PROJECTS = {
     env: { [TIMINGS_VARIABLE]: JSON.stringify(SHORT_TIMINGS), ...LOCAL_ENV },
     include: ["test/browser/*.test.ts"],
   },
-  long: {
-    sequence: { groupOrder: 4 },
-    maxWorkers: 3,
-    env: { NODE_EXTRA_CA_CERTS: "" },
-    include: ["test/long/**/*.test.ts"],
-  },
+  long: { sequence: { groupOrder: 4 }, maxWorkers: 3, include: ["test/long/**/*.test.ts"], exclude: SATURATING },
+  saturating: { sequence: { groupOrder: 6 }, maxWorkers: 1, include: SATURATING },
   container: { ...container, include: ["test/container/*.test.ts"] },
   "container-long": { ...container, include: ["test/container/long/**/*.test.ts"] },
 };
@@ -138,7 +137,7 @@ export const SUITE_FLAGS: ReadonlyMap<string, readonly ProjectName[]> = new Map<
   ["--extended", ["extended"]],
   ["--release", ["release"]],
   ["--browser", ["browser"]],
-  ["--long", [...DEFAULT_PROJECTS, "crash", "cluster", "slow", "extended", "release", "browser", "long"]],
+  ["--long", [...DEFAULT_PROJECTS, "crash", "cluster", "slow", "extended", "release", "browser", "long", "saturating"]],
   ["--container", ["container"]],
   ["--installed", ["release", "browser", "container"]],
   ["--with-container", [...DEFAULT_PROJECTS, "container"]],

@@ -6,7 +6,8 @@
  * test`.
  *
  * The broker reports a callout connection's name but not its key. The audit therefore requires as many evidence rows
- * per name as there were connections, each with its root.
+ * per name as there were connections, each with its root. A connection so old that its row may have been pruned is
+ * counted as unchecked.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -19,6 +20,7 @@ import { createScanner } from "../../shared/broker/consumers/scanner.ts";
 import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
 import { generateLifecycleUid, generateNonce } from "../../shared/protocol/base/principals.ts";
 import { AuthFile } from "../../shared/trust/auth-folder.ts";
+import { MAX_BEARER_SECONDS } from "../../shared/trust/bearer.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
@@ -53,8 +55,8 @@ export async function auditIssues(
   if (keep === undefined || !existsSync(signing)) return NO_AUDIT;
   const signer = readOrCreateKey(signing, "account").publicKey;
   const account = readOrCreateKey(join(paths.spaceTrust(space), "front.nk"), "account").publicKey;
-  /** Connection counts by name or user key. */
-  const came = new Map<string, { readonly count: number; readonly whose: string }>();
+  /** Connection times, newest first, by name or user key. */
+  const came = new Map<string, { readonly times: number[]; readonly whose: string }>();
   const roots = new Map<string, string>();
   const system = await news(state, url);
   system.nc.subscribe(`$SYS.ACCOUNT.${account}.CONNECT`, {
@@ -62,10 +64,11 @@ export async function auditIssues(
       if (error !== null) return;
       const { user = "", name = "", issuer_key: issuer } = message.json<Let>().client;
       if (issuer !== signer) return;
-      const before = came.get(name)?.count ?? 0;
+      const times = came.get(name)?.times ?? [];
       // A connection with its own JWT is reported by key, which has one row however often it connects.
-      if (isUserKey(user)) came.set(user, { count: 1, whose: `${space} ${name}` });
-      else came.set(name, { count: before + 1, whose: `${space} ${user}` });
+      if (isUserKey(user)) return void came.set(user, { times: [Date.now()], whose: `${space} ${name}` });
+      times.unshift(Date.now());
+      came.set(name, { times, whose: `${space} ${user}` });
     },
   });
   await system.nc.flush();
@@ -74,7 +77,7 @@ export async function auditIssues(
       const { act } = payloadOf(bearer);
       roots.set(`cred.${act.lifecycleUid}.${act.credentialId}`, `${space} ${act.owner}.${act.actor}`);
     },
-    seen: () => [...came.values()].reduce((sum, { count }) => sum + count, roots.size),
+    seen: () => [...came.values()].reduce((sum, { times }) => sum + times.length, roots.size),
     end: async () => {
       const found = await Promise.race([
         system.isUp() ? rowsOf(state, url, space).catch(() => undefined) : undefined,
@@ -84,8 +87,11 @@ export async function auditIssues(
         keep(ISSUED, lineOf(id, whose));
         if (found !== undefined) keep(ROWS, lineOf(id, row ?? ""));
       };
-      for (const [name, { count, whose }] of came) {
-        for (let at = 0; at < count; at += 1) note(`${name}#${at}`, whose, found?.of(name)[at]);
+      for (const [name, { times, whose }] of came) {
+        for (const [at, time] of times.entries()) {
+          if (Date.now() - time > MAX_BEARER_SECONDS * 1000) keep(ISSUED, lineOf(`${name}#${at}`, whose));
+          else note(`${name}#${at}`, whose, found?.of(name)[at]);
+        }
       }
       for (const [key, whose] of roots) note(key, whose, found?.keys.has(key) === true ? key : undefined);
       await system.close();

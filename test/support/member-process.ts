@@ -33,7 +33,8 @@ export type MemberOptions = {
   readonly channels: readonly string[];
   /** Returns the crash point for each new process. */
   readonly die: () => string;
-  readonly onDeath: (death: Death | "fault") => void;
+  /** `fault` is an exit that nobody asked for. */
+  readonly onDeath: (death: Death | "fault", stderr?: string) => void;
 };
 
 const CHILD = join(import.meta.dirname, "member-child.ts");
@@ -66,7 +67,11 @@ export function startMember({ space, who, channels, die, onDeath }: MemberOption
     const args = [CHILD, space.url, file, joined, String(MEMBER_ACK_WAIT_MS), spec];
     const started = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "pipe"] });
     child = started;
-    started.stderr.on("data", (bytes: Buffer) => printed("member", bytes.toString()));
+    let stderr = "";
+    started.stderr.on("data", (bytes: Buffer) => {
+      stderr += bytes.toString();
+      printed("member", bytes.toString());
+    });
     started.stdin.on("error", () => undefined);
     const lines = createInterface({ input: started.stdout });
     lines.on("line", (line) => hear(line, number));
@@ -78,7 +83,7 @@ export function startMember({ space, who, channels, die, onDeath }: MemberOption
       void Promise.all([exited, closed]).then(() => {
         resolve();
         if (isStopping) return;
-        if (started.signalCode !== "SIGKILL") onDeath("fault");
+        if (started.signalCode !== "SIGKILL") onDeath("fault", stderr);
         else onDeath(killed ? "anywhere" : spec.startsWith("before") ? "before" : "after");
         killed = false;
         ready = Promise.withResolvers();

@@ -108,8 +108,8 @@ async function run(
             ? "never"
             : `${draw.pick(kinds)}:${draw.int(1, size.dieWithin)}`;
         },
-        onDeath: (death) => {
-          if (death === "fault") crashed.push(`m${n} ended by itself`);
+        onDeath: (death, stderr) => {
+          if (death === "fault") crashed.push(`m${n} exited by itself: ${stderr}`);
           else done[death] += 1;
         },
       });
