@@ -19,6 +19,8 @@ const NEXT = "$JS.API.CONSUMER.MSG.NEXT.BOX";
 const EXPORTED = ["chat.>", "$KV.presence.>", `${NEXT}.*`, "$JS.ACK.BOX.>"];
 const pulls = (nc: NatsConnection, durable: string, reply: string, body: object = { batch: 1, no_wait: true }): void =>
   nc.publish(`${NEXT}.${durable}`, JSON.stringify(body), { reply });
+/** For a pull that must get a message: the broker acknowledges a publish before its durables know of it. */
+const WAITING = { batch: 1, expires: 29e9 };
 
 let broker: BareOperator;
 let store: NatsConnection;
@@ -81,7 +83,7 @@ describe("what crosses", () => {
     await makeDurable(store, "BOX", "own", { max_batch: 1, max_expires: 30e9 });
     await put(store, "box.1", "letter");
     const inbox = await tap(front, "_INBOX.own");
-    pulls(front, "own", "_INBOX.own");
+    pulls(front, "own", "_INBOX.own", WAITING);
     await until("it came", () => inbox.messages.length === 1);
     const [letter] = inbox.messages;
     expect([letter?.subject, letter?.string()]).toEqual(["box.1", "letter"]);
@@ -242,8 +244,7 @@ describe("pulls over a single-response export", () => {
     await until("it ended", async () => (await waiting()) === 0);
     await put(store, "box.left", "letter");
     const inbox = await tap(front, "_INBOX.next");
-    // It may wait: the store acknowledges a message before the durable has heard of it.
-    pulls(front, "left", "_INBOX.next", { batch: 1, expires: 29e9 });
+    pulls(front, "left", "_INBOX.next", WAITING);
     await until("the next holder has it", () => inbox.messages.length === 1);
     expect(inbox.messages.map((message) => message.string())).toEqual(["letter"]);
   });
@@ -253,7 +254,7 @@ describe("pulls over a single-response export", () => {
     await put(store, "box.unread", "letter");
     pulls(front, "unread", "_INBOX.nobody", { batch: 1, expires: 29e9 });
     const inbox = await tap(front, "_INBOX.reader");
-    pulls(front, "unread", "_INBOX.reader");
+    pulls(front, "unread", "_INBOX.reader", WAITING);
     await until("the reader has it", () => inbox.messages.length === 1);
     expect(inbox.messages.map((message) => message.string())).toEqual(["letter"]);
   });
