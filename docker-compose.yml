@@ -96,7 +96,7 @@ services:
     environment:
       NATS_SERVER_NAME: broker
       NATS_MAX_FILE_STORE: ${COTAL_BROKER_DISK:-20GB}
-      GOMEMLIMIT: 900MiB
+      GOMEMLIMIT: ${COTAL_BROKER_GOMEMLIMIT:-900MiB}
     networks: [plane, outside, agents]
     ports: ["${COTAL_BROKER_PUBLISH:-127.0.0.1:4222}:4222"]
     volumes:
@@ -112,7 +112,7 @@ services:
       timeout: 5s
       start_period: 60s
       start_interval: 1s
-    deploy: { resources: { limits: { cpus: "${COTAL_BROKER_CPUS:-2}", memory: 1g } } }
+    deploy: { resources: { limits: { cpus: "${COTAL_BROKER_CPUS:-2}", memory: "${COTAL_BROKER_MEMORY:-1g}" } } }
 
   spaces:
     <<: [*image, *tight]
