@@ -7,7 +7,7 @@
  */
 import { readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { connect } from "../../shared/client/index.ts";
+import { CotalError, connect } from "../../shared/client/index.ts";
 
 const [server = "", file = "", names = "", ackWaitMs = "0", die = "never"] = process.argv.slice(2);
 const [when, at] = die.split(":");
@@ -37,15 +37,23 @@ async function leave(channel: string): Promise<void> {
 }
 createInterface({ input: process.stdin }).on("line", (line) => void leave(line.replace(/^leave /, "")));
 
-const inbox = session.inbox();
+let inbox = session.inbox();
 await Promise.all(names.split(",").map((channel) => untilDone(() => session.join(channel, { replay: false }))));
 say({ ready: true });
 let count = 0;
-for await (const item of inbox) {
-  count += 1;
-  const isLast = count === Number(at);
-  if (isLast && when === "before") process.kill(process.pid, "SIGKILL");
-  say({ shown: item.id, at: String(process.hrtime.bigint()) });
-  if (isLast) process.kill(process.pid, "SIGKILL");
-  item.ack();
+for (; ; inbox = session.inbox()) {
+  try {
+    for await (const item of inbox) {
+      count += 1;
+      const isLast = count === Number(at);
+      if (isLast && when === "before") process.kill(process.pid, "SIGKILL");
+      say({ shown: item.id, at: String(process.hrtime.bigint()) });
+      if (isLast) process.kill(process.pid, "SIGKILL");
+      item.ack();
+    }
+    break;
+  } catch (thrown) {
+    // A restarted broker can be slow to answer pulls. The SDK reports that, and the reader may continue.
+    if (!(thrown instanceof CotalError && thrown.code === "not-found")) throw thrown;
+  }
 }

@@ -132,7 +132,10 @@ async function run(
   let posted = 0;
   const round = Math.max(10, Math.ceil(size.posts / 200));
   while (posted < size.posts || (Object.keys(done) as (keyof Kills)[]).some(lacks)) {
-    const burst = Array.from({ length: round }, () => speaker.send(draw.pick(channels), `p${(posted += 1)}`));
+    // The service needs few posts to reach its crash point. On a slow machine, full rounds would add so many that a
+    // member could forget a post that it handled live before the copy arrives.
+    const length = posted < size.posts || lacks("before") || lacks("after") ? round : 5;
+    const burst = Array.from({ length }, () => speaker.send(draw.pick(channels), `p${(posted += 1)}`));
     await Promise.all(burst.map((send) => send.catch(() => undefined)));
     if (lacks("anywhere") && draw.chance(0.5)) draw.pick(members).kill();
     if (lacks("broker") && draw.chance(0.1)) {
