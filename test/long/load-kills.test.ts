@@ -24,6 +24,8 @@ const CHILD = join(import.meta.dirname, "..", "support", "load-child.ts");
 const PROCESSES = 4;
 /** What a killed agent had fetched is redelivered only after the ack wait of a minute. */
 const PATIENT = { timeout: 300_000, interval: 3000 };
+/** On two cores, the copies that pile up during the kills take minutes to deliver. Each check reads the whole log. */
+const DRAINING = { timeout: 900_000, interval: 15_000 };
 
 type Killable = { readonly kill: () => Promise<unknown>; readonly restart: () => unknown };
 type Deployment = { readonly state: string; readonly brokers: readonly TestBroker[]; readonly daemons: Killable[] };
@@ -102,7 +104,7 @@ async function hasSkippedCopies({ state, brokers }: Deployment): Promise<boolean
 test.each([
   ["one broker", oneBroker, 500],
   ["three brokers", threeBrokers, 100],
-])("no acknowledged message is lost on %s", { timeout: 900_000 }, async (name, deploy, defaultAgents) => {
+])("no acknowledged message is lost on %s", { timeout: 1_800_000 }, async (name, deploy, defaultAgents) => {
   const random = randomFor(name);
   const agents = Number(process.env["COTAL_TEST_AGENTS"] ?? defaultAgents);
   const deployment = await deploy();
@@ -128,7 +130,7 @@ test.each([
     const received = new Set(logged(plan, "received"));
     return logged(plan, "expected").filter((delivery) => !received.has(delivery));
   };
-  await expect.poll(() => missing().slice(0, 20), PATIENT).toEqual([]);
+  await expect.poll(() => missing().slice(0, 20), DRAINING).toEqual([]);
   const received = logged(plan, "received");
   console.log({
     agents,
