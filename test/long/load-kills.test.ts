@@ -24,7 +24,7 @@ const CHILD = join(import.meta.dirname, "..", "support", "load-child.ts");
 const PROCESSES = 4;
 /** What a killed agent had fetched is redelivered only after the ack wait of a minute. */
 const PATIENT = { timeout: 300_000, interval: 3000 };
-/** On two cores, the copies that pile up during the kills take minutes to deliver. Each check reads the whole log. */
+/** On a busy machine, the copies that pile up during the kills take minutes to deliver. Each check reads the whole log. */
 const DRAINING = { timeout: 900_000, interval: 15_000 };
 
 type Killable = { readonly kill: () => Promise<unknown>; readonly restart: () => unknown };
