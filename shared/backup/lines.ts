@@ -9,9 +9,9 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
 import type { z } from "zod";
+import { splitLines } from "../async/split-lines.ts";
 import { parseJson } from "../protocol/base/json.ts";
 import { type File, damagedBackup } from "./format.ts";
 
@@ -85,8 +85,7 @@ export async function* readLines<S extends z.ZodType>(
   name: string,
   shape: S,
 ): AsyncGenerator<z.output<S>> {
-  const lines = createInterface({ input: createReadStream(join(folder, name)), crlfDelay: Infinity });
-  for await (const text of lines) {
+  for await (const text of splitLines(createReadStream(join(folder, name)))) {
     const parsed = shape.safeParse(parseJson(text));
     if (!parsed.success) throw damagedBackup(`${name} contains an invalid line`);
     yield parsed.data;

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { z } from "zod";
 import {
   type AuthorityOptions,
   retireBackedUpLifecycles,
@@ -120,9 +121,6 @@ async function written(people: readonly Person[]): Promise<void> {
       });
     }
   }
-  const each = async function* each(all: readonly object[]) {
-    yield* all;
-  };
   for (const part of ["records", "auth", "acl"] as const) await writeLines(folder, `${part}.jsonl`, each(lines[part]));
   await writeLines(folder, "consumers.jsonl", each(consumers));
 }
@@ -130,6 +128,10 @@ async function written(people: readonly Person[]): Promise<void> {
 const plan = (auth: "static" | "user", groups = 1): Promise<Plan> =>
   planRestore(folder, manifest(auth, groups), SYSTEM, randomBytes);
 const names = ({ enrolled }: Plan): string[] => [...enrolled.values()].map(({ principal }) => principal.actor);
+
+async function* each(all: readonly object[]) {
+  yield* all;
+}
 
 describe("A.07 a restore enrols", () => {
   test("actors with a working inbox, with a new UID and their saved positions", async () => {
@@ -262,6 +264,12 @@ describe("A.07 a restored name of a space with static credentials", () => {
 });
 
 describe("A.07 files of a backup", () => {
+  test("reads back text that contains Unicode line separators", async () => {
+    const lines = [{ text: "a\u2028b" }, { text: "c\u2029d" }];
+    await writeLines(folder, "chat.jsonl", each(lines));
+    expect(await Array.fromAsync(readLines(folder, "chat.jsonl", z.unknown()))).toEqual(lines);
+  });
+
   test("rejects a malformed line and an unsupported manifest version", async () => {
     await writeLines(
       folder,

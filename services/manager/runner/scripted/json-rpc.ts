@@ -1,7 +1,7 @@
 /** A minimal JSON-RPC peer for ACP and MCP. Their SDKs would triple the scripted agent's start time. */
 import { connect } from "node:net";
-import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
+import { splitLines } from "../../../../shared/async/split-lines.ts";
 
 type Message = { id?: number | string; method?: string; params?: never; result?: unknown; error?: { message: string } };
 
@@ -28,17 +28,19 @@ export function openPeer(input: Readable, output: Writable, methods: Record<stri
       return { error: { code: INTERNAL_ERROR, message: (error as Error).message } };
     }
   };
-  const lines = createInterface({ input });
   const failPending = (error: Error): void => pending.forEach((settle) => settle({ error }));
-  lines.on("error", failPending);
   output.on("error", failPending);
-  lines.on("line", (line) => {
+  const receive = (line: string): void => {
     const message = JSON.parse(line) as Message;
     if (message.method === undefined) return pending.get(message.id)?.(message);
     void respond(message).then((response) => {
       if (message.id !== undefined) send({ id: message.id, ...response });
     });
-  });
+  };
+  const receiveAll = async (): Promise<void> => {
+    for await (const line of splitLines(input)) receive(line);
+  };
+  receiveAll().catch(failPending);
   return {
     request: <T>(method: string, params: object) =>
       new Promise<T>((resolve, reject) => {
