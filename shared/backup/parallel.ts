@@ -9,16 +9,19 @@ export async function inParallel(
 ): Promise<void> {
   const running = new Set<Promise<unknown>>();
   let failure: Error | undefined;
-  for await (const run of tasks) {
-    if (running.size >= concurrency) await Promise.race(running);
-    if (failure !== undefined) break;
-    const task = run()
-      .catch((thrown: unknown) => {
-        failure ??= toCotalError(thrown);
-      })
-      .finally(() => running.delete(task));
-    running.add(task);
+  try {
+    for await (const run of tasks) {
+      if (running.size >= concurrency) await Promise.race(running);
+      if (failure !== undefined) break;
+      const task = run()
+        .catch((thrown: unknown) => {
+          failure ??= toCotalError(thrown);
+        })
+        .finally(() => running.delete(task));
+      running.add(task);
+    }
+  } finally {
+    await Promise.all(running);
   }
-  await Promise.all(running);
   if (failure !== undefined) throw failure;
 }
