@@ -6,7 +6,7 @@ import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
-import { readTranscript } from "../runner/transcript.ts";
+import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
@@ -118,13 +118,18 @@ function readLog(agents: HostedAgents, { agentId, after, limit }: HostArgs<"logs
   const agent = agents.get(agentId);
   const all: readonly LogEntry[] =
     agent === undefined
-      ? (agents.ended(agentId)?.log ?? []).filter(({ seq }) => seq > (after ?? -1)).slice(-limit)
-      : readTranscript(agent.directory, after === undefined ? { limit } : { after, limit });
+      ? logPage(agents.ended(agentId)?.log ?? [], { after, limit })
+      : readTranscript(agent.directory, { after, limit });
   let bytes = 0;
   const entries = all.filter(
     (entry, index) => (bytes += Buffer.byteLength(JSON.stringify(entry))) <= MAX_LOG_REPLY_BYTES || index === 0,
   );
   return { entries, truncated: entries.length < all.length, ended: agent === undefined };
+}
+
+/** Selects entries as `readTranscript` does. */
+function logPage(log: readonly LogEntry[], { after, limit }: TranscriptRange): readonly LogEntry[] {
+  return after === undefined ? log.slice(-limit) : log.filter(({ seq }) => seq > after).slice(0, limit);
 }
 
 function summarise(

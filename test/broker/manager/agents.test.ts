@@ -171,6 +171,14 @@ describe("access", () => {
     expect(await agents.turn({ agent: lead, prompt: "hello?" }).catch(agentFailure)).toBe("down");
     await untilAgent(agents, "child", { state: "stopped" });
   });
+
+  test("the log of an ended agent is paged from its start", async () => {
+    const all = await collect(agents.logs(lead));
+    expect(all.length).toBeGreaterThan(2);
+    const agent = { owner: lead.owner, name: lead.name, uid: lead.uid };
+    const page = await space.session.call("manager", "logs", { agent, after: all[0]?.seq, limit: 1 });
+    expect(page).toMatchObject({ entries: [all[1]], ended: true });
+  });
 });
 
 describe("spawning", () => {
