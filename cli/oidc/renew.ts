@@ -12,7 +12,7 @@
  * 4. A rotated refresh token is saved before anything else is done with the response (RFC 9700, 4.14.2).
  */
 import * as oidc from "openid-client";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
 import {
   type LoginLocation,
   type ProviderLogin,
@@ -97,11 +97,14 @@ async function renew(location: LoginLocation, login: ProviderLogin, refreshToken
 
 /**
  * Handles a rejected refresh token. The login lock does not exclude a process in another container, so such a process
- * may have used the token first. In that case, returns the ID token that the process saved.
+ * may have used the token first. In that case, keeps that process's refresh token and returns the ID token it saved.
  */
 function handleInvalidGrant(location: LoginLocation, refreshToken: string, host: string): string {
   const login = currentLogin(location);
   if (login.refreshToken !== refreshToken && remainingMs(login.idToken) > 0) return login.idToken;
+  // The other process saves its refresh token before its ID token.
+  if (login.refreshToken !== refreshToken && login.refreshToken !== undefined)
+    throw notExecuted(ErrorCode.Unavailable, "another process is renewing your sign-in", "try again");
   discardRefreshToken(location, login);
   throw signInExpiredError(location, `${host} rejected the refresh token`);
 }

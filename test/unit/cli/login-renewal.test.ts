@@ -198,6 +198,17 @@ describe("concurrent renewals", () => {
     expect(kept.login().refreshToken).toBe("of-the-other");
   });
 
+  test("without a shared lock, the loser keeps a refresh token that the winner saved before its ID token", async () => {
+    await idp.revoke(kept.login().refreshToken ?? "", NATIVE_CLIENT);
+    aged();
+    idp.intercept = ({ url }) => {
+      if (url === "/token") kept.write({ refreshToken: "of-the-other" });
+      return false;
+    };
+    expect(await failure(fresh())).toMatchObject({ code: ErrorCode.Unavailable });
+    expect(kept.login().refreshToken).toBe("of-the-other");
+  });
+
   test("the lock is held by one call at a time, and leaves nothing behind", async () => {
     let inside = 0;
     let most = 0;
