@@ -32,7 +32,7 @@ import { type Target, stateOf } from "../connection/target.ts";
 import { table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
 
-type RestoreOptions = { readonly port?: number; readonly replicas?: number; readonly wait: boolean };
+type RestoreOptions = { readonly port?: number; readonly replicas?: 1 | 3; readonly wait: boolean };
 
 export function registerRestore(program: Command): void {
   const command = program
@@ -44,7 +44,7 @@ export function registerRestore(program: Command): void {
       "broker port, if no broker is running in the state directory",
       wholeNumber("--port", 1, 65_535),
     )
-    .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", wholeNumber("--replicas", 1, 3))
+    .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", parseReplicas)
     .option("--no-wait", "do not wait for the services to open the space");
   handle<RestoreOptions>(command, restore);
 }
@@ -112,7 +112,7 @@ async function restoreData(
         folder,
         manifest,
         systemOwner: trustResult.owner,
-        replicas: replicasOf(options, manifest),
+        replicas: options.replicas ?? manifest.replicas,
         random: randomBytes,
         now: Date.now,
         onStep: (step, count) => out.note(`${step}: ${count}`),
@@ -125,8 +125,8 @@ async function restoreData(
   return result;
 }
 
-function replicasOf({ replicas }: RestoreOptions, manifest: Manifest): 1 | 3 {
-  if (replicas === undefined) return manifest.replicas;
+function parseReplicas(text: string): 1 | 3 {
+  const replicas = wholeNumber("--replicas", 1, 3)(text);
   if (replicas === 1 || replicas === 3) return replicas;
   throw new UsageError("--replicas must be 1 or 3");
 }

@@ -297,6 +297,11 @@ describe("A.07 a restored space", () => {
     await one.close();
   });
 
+  test("--replicas 2 is rejected before the backup is read", async () => {
+    const ran = await plane.run("restore", "no-such-folder", "--replicas", "2");
+    expect([ran.code, ran.err]).toEqual([2, expect.stringContaining("--replicas must be 1 or 3")]);
+  });
+
   test("a second restore of that space is refused, and changes nothing", async () => {
     const held = await messagesOf(await store2());
     const again = await plane.run("restore", backup);
