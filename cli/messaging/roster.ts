@@ -11,10 +11,8 @@ export type Roster = {
 };
 
 export async function readFullRoster(reads: Reads): Promise<Roster> {
-  let unreadable = 0;
-  const events = createEvents((event) => {
-    if (event.type === "rejected") unreadable += 1;
-  });
+  const events = createEvents(() => undefined);
   const entries = await readRoster(reads, events, Date.now);
-  return { entries, unreadable };
+  // The counter is exact, whereas `rejected` events are rate-limited.
+  return { entries, unreadable: events.stats(0).rejected["presence"] ?? 0 };
 }
