@@ -92,6 +92,7 @@ async function listSubscribers(
   ];
   if (members.length === 0) out.lines(`No one is subscribed to #${channel}.`);
   out.lines(...tableWithHeader(["name", "delivery", "channels"], rows), ...footer);
+  if (mentionOnly.length > 0) out.note("A mention reaches non-members only if the channel is live.");
   for (const note of feedNotes(view, unreadable + readers.unreadable)) out.note(note);
 }
 

@@ -77,7 +77,7 @@ export type ListenOptions = {
   readonly dm?: boolean;
   /** Receive requests for this session's role. Default: true. */
   readonly role?: boolean;
-  /** Receive stored messages from durable channels, and mentions from any readable channel. Default: true. */
+  /** Receive stored messages from durable channels, and mentions from readable live channels. Default: true. */
   readonly durable?: boolean;
 };
 
