@@ -177,7 +177,7 @@ describe("access", () => {
     expect(all.length).toBeGreaterThan(2);
     const agent = { owner: lead.owner, name: lead.name, uid: lead.uid };
     const page = await space.session.call("manager", "logs", { agent, after: all[0]?.seq, limit: 1 });
-    expect(page).toMatchObject({ entries: [all[1]], ended: true });
+    expect(page.data).toMatchObject({ entries: [all[1]], ended: true });
   });
 });
 
