@@ -10,6 +10,7 @@ import type { UserCredentials } from "../shared/client/auth/identity.ts";
 import { userCredentials } from "./auth/sign-in.ts";
 import { DEFAULT_SPACE } from "./connection/target.ts";
 
+/** Options of `signedIn`. */
 export type SignedInOptions = {
   /** Which of the signed-in user's actors to act as. */
   readonly actor: string;

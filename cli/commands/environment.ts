@@ -43,7 +43,10 @@ export function registerEnvironment(program: Command): void {
     .option("--cpus <n>", "the container's CPU limit", DOCKER_DEFAULTS.cpus)
     .option("--network <name>", "Docker network (default: host for a broker on loopback, otherwise bridge)")
     .option("--broker <url>", "the broker's address in that network (default: the one that this command uses)")
-    .option("--exchange <url>", "the token exchange's address in that network (default: likewise)");
+    .option(
+      "--exchange <url>",
+      "the token exchange's address in that network (default: the one that this command uses)",
+    );
   handle<CreateOptions>(creating, create);
   handle(group.command("list").description("List this space's containers."), list);
   handle(

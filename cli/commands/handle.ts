@@ -89,7 +89,7 @@ function withLendOptions(command: Command): Command {
     .option("--read <paths>", "what the holder may watch: record[.KIND[.ID]] or event[.NAME]", collectList)
     .option("--instance <id>", "allow calls to this instance only")
     .option("--ttl <time>", "lifetime, such as 15m or 7d (default: 1h)", lifetimeOption("--ttl"))
-    .option("--live", "also end the handle when its holder's epoch changes");
+    .option("--live", "also end the handle when its holder's epoch changes, as on cotal actor rotate");
 }
 
 /** `source` is the handle's own text (a JSON array), `-` for standard input, or a path with an optional `@`. */

@@ -43,7 +43,7 @@ export function addOperatorCommands(serving: Command): void {
       );
   const active = [
     "--active <n>",
-    `most pending operations (initially ${MAX_ACTIVE})`,
+    `maximum pending operations (initially ${MAX_ACTIVE})`,
     wholeNumber("--active", 1, MAX_ACTIVE),
   ] as const;
   handle<PublishOptions>(
@@ -51,7 +51,7 @@ export function addOperatorCommands(serving: Command): void {
       .option(...active)
       .option("--codec <n>", "number that names the payload format (initially 1)", wholeNumber("--codec", 0, 65_535))
       .option("--max-wait <time>", "longest wait for a reply (initially 10m)", durationOption("--max-wait"))
-      .option("--routes <profile>", "route profile", ROUTE_PROFILE)
+      .option("--routes <profile>", "the HTTP interface; only the default is supported", ROUTE_PROFILE)
       .addHelpText("after", examples("serving publish builds com.example.builds")),
     publish,
   );

@@ -23,6 +23,10 @@ The subjects are those of an example holder in the space \`main\`. The example a
 commands: \`say\`, and \`stop\`, which acts on a target actor. The capability allows \`stop\` only on the caller itself (mode
 \`self\`) or on an actor of the same owner (mode \`owner\`).
 
+In the subjects, \`u_aaa…\` is the example's owner, \`alice\` its actor, \`alicealice…\` its lifecycle UID, and \`nnn…\` a
+random nonce. Section signs (§) refer to the
+[protocol](../reference/protocol.md#section-numbers).
+
 The broker would let a client that is allowed \`a.*\` subscribe to \`a.>\`. Each subscribe permission that ends in \`*\` is
 therefore paired with a rule that denies longer subjects, shown below after "never".
 

@@ -1,77 +1,115 @@
 /** Generates the SDK reference from the declarations and doc comments of the package's exports. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { type SyntaxNode, child, children, parseSource, resolveImport } from "../check/source.ts";
-import { type Generated, ROOT } from "./generated.ts";
-import { code, codeBlock, page } from "./markdown.ts";
+import { type Declaration, exportsOf, resolve } from "./declarations.ts";
+import type { Generated } from "./generated.ts";
+import { code, codeBlock, page, table } from "./markdown.ts";
 
-const ENTRY_POINTS = {
-  cotal: "shared/client/index.ts",
-  "cotal/endpoint": "shared/endpoint/index.ts",
-  "cotal/signing": "shared/client/signing/index.ts",
-  "cotal/runs": "shared/client/runs/index.ts",
-  "cotal/serving": "shared/serving/index.ts",
-  "cotal/agents": "shared/client/agents/index.ts",
-  "cotal/signed-in": "cli/signed-in.ts",
-};
+const ENTRY_POINTS = [
+  ["cotal", "shared/client/index.ts", "Connect, [send and receive messages](../guides/sdk.md), and call endpoints."],
+  ["cotal/endpoint", "shared/endpoint/index.ts", "Declare and [host an endpoint](../guides/endpoints.md)."],
+  [
+    "cotal/signing",
+    "shared/client/signing/index.ts",
+    "Sign and verify JSON documents (artifacts), such as [handles](../guides/handles.md) and [receipts](../guides/receipts.md).",
+  ],
+  ["cotal/runs", "shared/client/runs/index.ts", "Start and control [workflow runs](../guides/workflows.md)."],
+  ["cotal/serving", "shared/serving/index.ts", "Send and handle [signed commands over HTTP](../guides/serving.md)."],
+  ["cotal/agents", "shared/client/agents/index.ts", "Spawn and control [managed agents](../guides/teams.md)."],
+  ["cotal/signed-in", "cli/signed-in.ts", "Connect with the sign-in that the CLI has stored."],
+] as const;
 
 const INTRO = `# SDK
 
 The package's exports, as ES modules. Start with [connect](#connect), [SessionOptions](#sessionoptions) and
-[Session](#session), or with the [SDK guide](../guides/sdk.md). Helper types that are not exported are in the package's
-type declarations, which need \`@types/node\`. Section signs (§) refer to the [protocol](protocol.md#section-numbers).`;
+[Session](#session), or with the [SDK guide](../guides/sdk.md). The [glossary](../concepts.md#glossary) defines the terms.
+Section signs (§) refer to the [protocol](protocol.md#section-numbers). The type declarations need \`@types/node\`.`;
 
-type Declaration = { readonly name: string; readonly doc: string; readonly signature: string };
+const NOTATION = `A type that you cannot import by name is shown after \`// Not exported\`, under the module's first export that uses it.
+For example, [AskItem](#askitem) shows \`ItemBase\`, which has the fields and methods of every received message.
+
+Many types are shown as the [Zod](https://zod.dev) schema that defines them: read \`z.object({ a: z.string().optional() })\`
+as \`{ a?: string }\`. In a schema, \`count\` is any non-negative integer, including IDs and times. \`time\`, \`deadline\`,
+\`sequence\` and \`groupCount\` are also numbers. Other lower-case names that are not shown, such as \`id\`, \`token\`, \`hex\` and
+\`decimal\`, are strings of a fixed format.`;
+
+/** Internal types, and tables that a doc comment summarises or links to. */
+const OMITTED: ReadonlySet<string> = new Set([
+  "Args",
+  "Authenticator",
+  "Command",
+  "CommandName",
+  "CredentialProvider",
+  "FAMILIES",
+  "Obligations",
+  "REFUSALS",
+  "Result",
+  "SchemaClosure",
+]);
+
+/** Captures a name that is not a property, a key or a call. The other alternatives skip comments and strings. */
+const REFERENCE = /\/\*[^]*?\*\/|\/\/.*|"[^"\n]*"|(?<![\w$]|[^.]\.)((?:shape\.)?[A-Za-z]\w*)\b(?!\??:|\()/g;
+const SCALAR_CONSTANT = /^const [A-Z_]+ = ("[^"]*"|[\d_ *]+);$/;
+const INFERRED_TYPE = /^type (\w+) = (?:z\.infer<typeof \1>|\(typeof \1\)\[keyof typeof \1\]);$/;
 
 export function generateSdk(): Generated[] {
-  const blocks = [INTRO];
-  for (const [entry, file] of Object.entries(ENTRY_POINTS)) {
-    // A constant and a type can share a name.
-    const byName = Map.groupBy(exportsOf(file), (declaration) => declaration.name);
+  const entries = ENTRY_POINTS.map(([entry, file, purpose]) => ({ entry, purpose, exports: exportsOf(file) }));
+  const index = entries.map(({ entry, purpose }) => [`[${code(entry)}](#${entry.replace("/", "")})`, purpose]);
+  const blocks = [INTRO, table(["Module", "Use it to"], index), NOTATION];
+  const exported = entries.flatMap(({ exports }) => exports.map(([, declaration]) => declaration));
+  const firstEntry = new Map<Declaration, string>();
+  for (const { entry, exports } of entries) {
     blocks.push(`## ${code(entry)}`);
-    for (const [name, declarations] of byName) {
-      const docs = declarations.map(({ doc }) => doc).filter((doc) => doc !== "");
-      blocks.push(`### ${name}`, ...docs, codeBlock("ts", declarations.map(({ signature }) => signature).join("\n")));
+    const covered = new Set(exported);
+    for (const [name, declaration] of exports) {
+      const first = firstEntry.get(declaration);
+      blocks.push(`### ${name}`);
+      if (first === undefined) blocks.push(...describe(declaration, covered));
+      else blocks.push(`The same as [${name}](#${name.toLowerCase()}) in ${code(first)}.`);
+      firstEntry.set(declaration, first ?? entry);
     }
   }
   return [{ file: "docs/reference/sdk.md", text: page(...blocks) }];
 }
 
-/** Yields a file's exported declarations, following re-exports. */
-function* exportsOf(file: string): Generator<Declaration> {
-  const text = readFileSync(join(ROOT, file), "utf8");
-  let previousEnd = 0;
-  for (const statement of children(parseSource(file, text).program, "body")) {
-    const doc = docComment(text.slice(previousEnd, statement.start));
-    previousEnd = statement.end;
-    const declaration = child(statement, "declaration");
-    if (declaration !== undefined) {
-      const id = child(children(declaration, "declarations")[0] ?? declaration, "id");
-      yield { name: String(id?.["name"]), doc, signature: signatureOf(declaration, text) };
-    } else if (statement.type === "ExportNamedDeclaration") {
-      const target = resolveImport(file, String(child(statement, "source")?.["value"]));
-      const candidates = target === undefined ? [] : [...exportsOf(target)];
-      for (const specifier of children(statement, "specifiers")) {
-        const name = String(child(specifier, "exported")?.["name"]);
-        const found = candidates.filter((candidate) => candidate.name === child(specifier, "local")?.["name"]);
-        if (found.length === 0) yield { name, doc, signature: text.slice(statement.start, statement.end) };
-        for (const original of found) yield { ...original, name };
-      }
-    }
+function describe(declaration: Declaration, covered: Set<Declaration>): string[] {
+  const supporting = [...supportingTypes(declaration, covered)].map(({ file, comments, signatures }) => {
+    const informative = signatures.filter((signature) => !INFERRED_TYPE.test(signature));
+    return [...comments, render(file, informative)].join("\n");
+  });
+  const source = [render(declaration.file, declaration.signatures)];
+  if (supporting.length > 0) source.push("// Not exported", ...supporting);
+  return [...declaration.comments.map(prose), codeBlock("ts", source.join("\n\n"))];
+}
+
+/** Yields the types that a declaration is built from, unless they are in `covered`, and adds them to it. */
+function* supportingTypes({ file, signatures }: Declaration, covered: Set<Declaration>): Generator<Declaration> {
+  for (const [, name] of signatures.join("\n").matchAll(REFERENCE)) {
+    const used = name === undefined ? undefined : resolve(file, name);
+    if (used === undefined || covered.has(used) || !isWorthShowing(used)) continue;
+    covered.add(used);
+    yield used;
+    yield* supportingTypes(used, covered);
   }
 }
 
-/** Returns a declaration's source without function and method bodies. */
-function signatureOf(node: SyntaxNode, text: string): string {
-  const body = child(node, "body") ?? child(node, "value", "body");
-  if (body?.type === "BlockStatement") return `${text.slice(node.start, body.start).trimEnd()};`;
-  if (body?.type !== "ClassBody") return text.slice(node.start, node.end);
-  const members = children(body, "body").map((member) => `  ${signatureOf(member, text)}\n`);
-  return `${text.slice(node.start, body.start)}{\n${members.join("")}}`;
+/** False for constants that `render` inlines, regular expressions, and lower-case schemas of one string or number. */
+function isWorthShowing({ name, signatures: [source = ""] }: Declaration): boolean {
+  if (OMITTED.has(name) || SCALAR_CONSTANT.test(source)) return false;
+  if (/^[A-Z_]+$/.test(name)) return /= [[{]/.test(source);
+  return /^[A-Z]/.test(name) || /^const \w+ = (?:\{|z\.\w*(?:[Oo]bject|array)\()/.test(source);
 }
 
-/** Returns the content of the doc comment that the text ends with, if any. */
-function docComment(text: string): string {
-  const [, comment = ""] = /[^]*\/\*\*([^]*)\*\/\n$/.exec(text) ?? [];
-  return comment.replaceAll(/^ \* ?/gm, "").trim();
+/** Replaces constants by their values, and drops the namespace from `shape.Name`. */
+function render(file: string, signatures: readonly string[]): string {
+  return signatures.join("\n").replaceAll(REFERENCE, (match, name: string | undefined) => {
+    const used = name === undefined ? undefined : resolve(file, name);
+    return SCALAR_CONSTANT.exec(used?.signatures[0] ?? "")?.[1] ?? name?.replace("shape.", "") ?? match;
+  });
+}
+
+/** Converts a doc comment to Markdown. The path of a manual page becomes a link. */
+function prose(comment: string): string {
+  return comment
+    .slice("/**".length, -"*/".length)
+    .replaceAll(/^ \* ?/gm, "")
+    .replaceAll(/docs\/([\w/-]+\.md)(#[\w-]+)?/g, "[$1](../$1$2)");
 }

@@ -41,6 +41,7 @@ import { assertEnforceable, enforceTraits } from "./governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "./governed/receipts.ts";
 import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
 
+/** What `hostEndpoint` serves, and its limits. */
 export type HostedEndpoint = ReceiptOptions & {
   /** A reverse-DNS name that the operator has assigned to this actor's owner. */
   readonly endpoint: string;
@@ -67,10 +68,12 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly onTrouble?: (error: CotalError) => void;
 };
 
+/** A running instance of an endpoint, from `hostEndpoint`. */
 export type Host = {
   /** The hosting actor's session, for sending messages and calling other endpoints. */
   readonly session: Session;
   readonly instanceId: string;
+  /** Rises each time that another process takes over the instance. */
   readonly epoch: number;
   /** The endpoint's durable timers and approval requests. */
   readonly checkpoints: Checkpoints;

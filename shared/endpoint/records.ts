@@ -31,7 +31,11 @@ export type TypedRecord<Spec, Status> = Omit<EndpointRecord, "spec" | "status"> 
   readonly status?: Status;
 };
 
-/** Each write takes the record as last read, and throws `conflict` if the part that it replaces has changed since. */
+/**
+ * Reads and writes the records of one kind. Get it from `host.records`.
+ *
+ * Each write takes the record as last read, and throws `conflict` if the part that it replaces has changed since.
+ */
 export type Records<Spec, Status> = {
   readonly get: (id: string) => Promise<TypedRecord<Spec, Status> | undefined>;
   /** `id` is 1 to 64 letters, digits, `_` or `-`. Throws `conflict` if the record exists. */

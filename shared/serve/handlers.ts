@@ -4,6 +4,7 @@ import type { Args, ClusterDeclaration, Command, CommandName, Result } from "../
 import type { BodyTarget } from "../protocol/endpoint/envelope.ts";
 import type { Caller } from "../protocol/endpoint/grammar.ts";
 
+/** The second argument of a command's handler. */
 export type CallContext = {
   readonly caller: Caller;
   /** The authenticated caller, as `owner.actor`. */

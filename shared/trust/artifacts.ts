@@ -8,6 +8,7 @@ import { base64url, fromBase64url } from "./nats-jwt.ts";
 /** How far a signer's clock may be ahead. */
 export const CLOCK_TOLERANCE_SECONDS = 60;
 
+/** What `verifyArtifact` requires of an artifact and its key. */
 export type ArtifactCheck = {
   /** Names the artifact in errors, such as "the receipt". */
   readonly what: string;

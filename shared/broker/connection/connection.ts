@@ -5,7 +5,10 @@ import type { Authenticator } from "./authenticator.ts";
 import type { Version } from "./minimum-version.ts";
 import type { CredentialProvider } from "./credential-provider.ts";
 
-/** How long to retry: forever (`endless`), up to `attempts` times (`bounded`), or until first up (`single`). */
+/**
+ * How to retry the connection to the broker. `endless` never gives up on an unreachable broker, and `bounded` gives up
+ * after `attempts` failures. `single` retries only the first connection, and closes when that connection is lost.
+ */
 export type ReconnectPolicy = {
   /** Initial backoff delay in milliseconds. Default: 100. */
   readonly baseMs?: number;

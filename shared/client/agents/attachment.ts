@@ -1,6 +1,7 @@
 /** The API for watching and steering a running agent. */
 import type { AgentInfo, LogEntry } from "../../protocol/api/manager-shapes.ts";
 
+/** Options of `attach`. */
 export type AttachOptions = {
   /** Cancels the call, or detaches once it has returned. */
   readonly signal?: AbortSignal;
@@ -17,7 +18,7 @@ export type DetachReason =
   | "expired"
   | "disconnected";
 
-/** Every event is plain JSON. */
+/** What an attachment receives from the agent. Every event is plain JSON. */
 export type AttachEvent =
   /** Reset the terminal to this size. The `output` that follows redraws it. */
   | { readonly type: "screen"; readonly cols: number; readonly rows: number }
@@ -35,7 +36,10 @@ export type AttachEvent =
   /** Always the last event. `message` says why reattaching failed. */
   | { readonly type: "end"; readonly reason: DetachReason; readonly message?: string };
 
-/** `write` and `prompt` throw `unavailable` while reconnecting, and `resource-exhausted` if too much input is pending. */
+/**
+ * A two-way stream with an agent, from `attach`. `write` and `prompt` throw `unavailable` while reconnecting, and
+ * `resource-exhausted` if too much input is pending.
+ */
 export type Attachment = {
   readonly agent: AgentInfo;
   readonly mode: "terminal" | "transcript";

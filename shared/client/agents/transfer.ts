@@ -26,7 +26,10 @@ import type { SessionOptions } from "../session/options.ts";
 import type { Session } from "../session/types.ts";
 import { openIdentity } from "../auth/user-identity.ts";
 
-/** The upload needs a connection of its own, so pass the servers and credentials of the session again. */
+/**
+ * Options of `transferTranscript`. The upload needs a connection of its own, so pass the servers and credentials of the
+ * session again.
+ */
 export type TransferOptions = Pick<SessionOptions, "tls"> & {
   readonly servers: readonly string[];
   readonly credentials: UserCredentials;

@@ -4,6 +4,7 @@ import type * as shape from "../../protocol/api/manager-shapes.ts";
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
 
+/** Options of `Agents.spawn`, `turn` and `ask`. */
 export type AgentGoalOptions = {
   /** The idempotency key. Repeating a call with the same id and arguments waits for the first call's result. */
   readonly goalId?: string;
@@ -11,6 +12,7 @@ export type AgentGoalOptions = {
   readonly signal?: AbortSignal;
 };
 
+/** Options of `Agents.logs`. */
 export type LogOptions = {
   /** How many existing entries to start with. Default: 200. */
   readonly limit?: number;

@@ -36,6 +36,7 @@ import {
 import type { BearerCredentials } from "./identity.ts";
 import { fetchIdToken } from "./user-identity.ts";
 
+/** Options of `openChatSession`. */
 export type ChatSessionOptions = Pick<ChatOpenRequest, "name" | "allowSubscribe" | "allowPublish" | "lifeSeconds"> & {
   /** The token exchange's address. A function is called before every request. */
   readonly exchange: ExchangeAt | (() => ExchangeAt);
@@ -43,9 +44,11 @@ export type ChatSessionOptions = Pick<ChatOpenRequest, "name" | "allowSubscribe"
   readonly idToken: () => Promise<string>;
   readonly space: string;
   readonly signal?: AbortSignal;
+  /** Replaces `crypto.randomBytes` as the source of the session's secret. */
   readonly random?: RandomBytes;
 };
 
+/** A temporary actor, from `openChatSession`. */
 export type ChatSession = {
   readonly owner: string;
   readonly actor: string;

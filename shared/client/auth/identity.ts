@@ -31,6 +31,7 @@ import { type Credential, parseCreds, readCredsFile } from "../../trust/creds.ts
 import type { AgentSecret } from "./agent-secret.ts";
 import type { ExchangeAt, ExchangedBearer } from "./exchange.ts";
 
+/** Credentials that need no sign-in. */
 export type LocalCredentials =
   /** A credential created by `cotal mint`, as a file path or as the file's content. */
   | { readonly kind: "static"; readonly file: string }
@@ -63,6 +64,7 @@ export type AgentCredentials = {
   readonly owner: string;
   readonly actor: string;
   readonly space: string;
+  /** Requests a view: a fixed set of permissions that replaces the agent's usual ones (§10). */
   readonly asks?: AgentView;
 } & AgentSecret;
 
@@ -99,6 +101,7 @@ export type Identity = {
   readonly principal: Principal;
   /** The principal as `owner.actor`. */
   readonly id: string;
+  /** The lifecycle UID. It differs for a later actor of the same name. */
   readonly uid: string;
   readonly name: string;
   readonly role?: string;

@@ -15,6 +15,7 @@ import type { Mode } from "../auth/identity.ts";
 import { shortfallOf } from "./memberships.ts";
 import type { Reads } from "../rpc/reads.ts";
 
+/** Options of `session.join`. */
 export type JoinOptions = {
   /** Whether to replay history. Defaults to the channel's setting (§7). */
   readonly replay?: boolean;
@@ -24,6 +25,7 @@ export type JoinOptions = {
   readonly fromSeq?: number;
 };
 
+/** The result of `session.join`. */
 export type Joined = {
   /** The normalised channel or pattern. */
   readonly channel: string;
@@ -41,7 +43,10 @@ export type Joined = {
   readonly replayed: Promise<Replayed>;
 };
 
-/** If `complete` is false, the error was emitted as an event. Transient failures are retried in the background. */
+/**
+ * The result of replaying a channel's history: `count` is the number of messages. If `complete` is false, the error was
+ * emitted as an event. Transient failures are retried in the background.
+ */
 export type Replayed = { readonly count: number; readonly complete: boolean };
 
 export type Settings = Awaited<ReturnType<Reads["frontier"]>>;

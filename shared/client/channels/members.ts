@@ -17,6 +17,7 @@ import {
 import { EndpointName } from "../../protocol/endpoint/grammar.ts";
 import type { Call } from "../rpc/caller.ts";
 
+/** The result of `readChannelMembers`. */
 export type ChannelMembers = {
   /** The age and coverage of the membership feed, as of the last page. */
   readonly view: FeedAge;
@@ -26,13 +27,17 @@ export type ChannelMembers = {
   readonly unreadable: number;
 };
 
+/** The result of `readChannelReached`. */
 export type ChannelReached = {
   /** Sorted by id. Includes subscribers. */
   readonly reached: readonly ReachedMember[];
   readonly unreadable: number;
 };
 
-/** Reads all pages. If `channel` is a pattern, lists the subscribers of any matching channel. */
+/**
+ * Lists a channel's subscribers and durable members, from a periodic snapshot (the membership feed). If `channel` is a
+ * pattern, lists those of any matching channel. Pass `session.call` as `call`.
+ */
 export async function readChannelMembers(call: Call, channel: string, deadlineMs: number): Promise<ChannelMembers> {
   let view: FeedAge = { state: "none" };
   const members: FeedMember[] = [];

@@ -3,8 +3,11 @@ import { matches } from "../../protocol/base/channels.ts";
 import type { Mode } from "../auth/identity.ts";
 
 /**
- * `joined`: covered by a joined pattern. `mention-reachable`: not joined, but mentions are delivered while the channel's
- * class is `live`. `readable`: not joined, in an open space, which does not deliver mentions.
+ * Which of a channel's posts reach you.
+ *
+ * - `joined`: all, because you have joined the channel or a pattern that covers it.
+ * - `mention-reachable`: only those that mention you, and only if the channel's class is `live`.
+ * - `readable`: none. You have not joined it, and an open space does not deliver mentions.
  */
 export type Reach = "joined" | "mention-reachable" | "readable";
 

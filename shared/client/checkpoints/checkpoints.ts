@@ -30,7 +30,7 @@ export type CheckpointRequest = CheckpointTerms & {
   readonly deadline: number;
 };
 
-/** Creates and awaits an endpoint's checkpoints. */
+/** Creates and awaits an endpoint's checkpoints: stored waits for an answer or a deadline, which survive restarts. */
 export type Checkpoints = {
   /**
    * A repeated call returns the existing checkpoint, with its first deadline, or throws `conflict` if the terms differ.

@@ -58,7 +58,7 @@ export type Goal = {
   readonly resume: (answer?: GoalResumption) => Promise<void>;
 };
 
-/** `since` is in epoch milliseconds. */
+/** Selects goals in `session.goals.list`. `since` is in epoch milliseconds. */
 export type GoalFilter = {
   readonly endpoint?: string | undefined;
   readonly id?: string | undefined;

@@ -6,6 +6,7 @@ import { EndpointName } from "../../protocol/endpoint/names.ts";
 import type { Call } from "../rpc/caller.ts";
 import { type InboxItem, makeItem } from "./item.ts";
 
+/** The result of `readDirectMessages`. */
 export type DirectMessagePage = {
   /** Oldest first. `to` is the recipient's `owner.actor`. */
   readonly messages: readonly (InboxItem & { readonly to: string })[];

@@ -35,11 +35,12 @@ import { createSeen } from "./seen.ts";
 import { within } from "../session/shutdown.ts";
 import { fetchIdToken } from "../auth/user-identity.ts";
 
+/** Options of `openDmReader`. */
 export type DmReaderOptions = {
   readonly servers: readonly string[];
-  /** Must be a loopback listener; no other listener issues this view. */
+  /** The token exchange's loopback listener. The public one does not accept a DM reader's token. */
   readonly exchange: ExchangeAt;
-  /** Returns an ID token whose `aud` is the DM reader's, bound to this actor's current lifecycle (§10). */
+  /** Returns an ID token for this actor's current lifecycle, with `COTAL_IDP_DM_READER_AUDIENCE` as its `aud` (§10). */
   readonly idToken: () => Promise<string>;
   readonly space: string;
   readonly actor: string;
@@ -50,6 +51,7 @@ export type DmReaderOptions = {
   readonly signal?: AbortSignal;
 };
 
+/** A connection that can only read and acknowledge one actor's direct messages. Create it with `openDmReader`. */
 export type DmReader = {
   /** The `owner.actor` that owns the inbox. */
   readonly id: string;
@@ -71,7 +73,12 @@ const DRAIN_MS = 800;
 /** How long before the bearer expires the reader stops; at most a quarter of the bearer's lifetime. */
 const MARGIN_MS = 4000;
 
-/** Opens a reader. Throws a `CotalError` if the exchange rejects the token or the broker is unreachable. */
+/**
+ * Reads one actor's direct messages with a token that allows nothing else, for example to forward them to another
+ * system. The token works once: when the reader ends with `expired`, get a new token and open a new reader.
+ *
+ * Throws a `CotalError` if the exchange rejects the token or the broker is unreachable.
+ */
 export async function openDmReader(options: DmReaderOptions): Promise<DmReader> {
   const space = spaceToken(options.space);
   // Validates the actor name. The owner is a placeholder until the exchange responds.

@@ -17,8 +17,10 @@ import type { Mailbox } from "./mailbox.ts";
 /** An iterator over incoming items. Requesting the next item acknowledges the previous one. */
 export type Inbox = AsyncIterableIterator<InboxItem, undefined>;
 
+/** The callback of `session.onItem`. If it throws, the message is not acknowledged. */
 export type Handler = (item: InboxItem) => Promise<void> | void;
 
+/** The result of `session.onItem`. */
 export type Handling = {
   /** Stops taking items and waits for running handlers. */
   readonly stop: () => Promise<void>;

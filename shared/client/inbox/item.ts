@@ -5,8 +5,10 @@ import type { AnycastNotice } from "../../protocol/chat/anycast.ts";
 import type { AckHandle } from "./in-flight.ts";
 import type { Hold } from "./unacknowledged.ts";
 
+/** Tells the sender of the role request `seq` which holder of the role has taken it. */
 export type Notice = AnycastNotice["cotalAnycastNotice"];
 
+/** The fields and methods of every received message. */
 type ItemBase = {
   /** The message id. It is unique only per sender and may be empty. */
   readonly id: string;
@@ -37,7 +39,9 @@ type ItemBase = {
   readonly nak: (delayMs?: number) => void;
 };
 
+/** A channel post. */
 export type ChatItem = ItemBase & { readonly kind: "chat"; readonly channel: string };
+/** A direct message. */
 export type DmItem = ItemBase & {
   readonly kind: "dm";
   /**
@@ -48,6 +52,7 @@ export type DmItem = ItemBase & {
 };
 /** A role request. */
 export type AskItem = ItemBase & { readonly kind: "ask"; readonly role: string };
+/** A received message. Every kind has the members of `ItemBase`, such as `text`, `from`, `ack` and `nak`. */
 export type InboxItem = ChatItem | DmItem | AskItem;
 
 export type ItemSource = {

@@ -22,6 +22,7 @@ import { TransientMap } from "../../async/transient-map.ts";
 import { timerDelay } from "../../async/wait.ts";
 import { statusOf } from "../headers.ts";
 
+/** Whether a JetStream consumer answers pull requests. `missing` means that it does not. */
 export type PullState = "unknown" | "ok" | "missing";
 
 export type PullOptions = {

@@ -30,14 +30,23 @@ import type { Publisher } from "../publish/publisher.ts";
 /** Optional fields of the session's agent card (§6). */
 export type CardOptions = Partial<Pick<AgentCard, "kind" | "description" | "tags" | "skills" | "meta">>;
 
-/** A partial update. `null` removes a field; omitted fields are unchanged. */
+/**
+ * The argument of `session.setPresence`. `null` removes a field; omitted fields are unchanged. Presence only informs
+ * peers: no field affects delivery or permissions.
+ */
 export type PresenceChange = {
   readonly status?: Exclude<Presence["status"], "offline">;
+  /** What the actor is doing, as free text. */
   readonly activity?: string | null;
+  /** What is holding the actor up, such as a rate limit or a wait for approval. */
   readonly condition?: NonNullable<Presence["condition"]> | null;
+  /** The id of the environment, such as a container, that the actor runs in. */
   readonly environment?: string | null;
+  /** How willing the actor is to be interrupted. Initially `open`. */
   readonly attention?: NonNullable<Presence["attention"]>;
+  /** By channel name, the channels that the actor declares `quiet` or `muted`. */
   readonly channelModes?: NonNullable<Presence["channelModes"]> | null;
+  /** When the actor last made progress in its work, in epoch milliseconds. */
   readonly activeAt?: number;
 };
 

@@ -88,11 +88,13 @@ function stuckCursorError(): CotalError {
   });
 }
 
+/** What `session.watchRoster` passes to its callback. */
 export type RosterChange =
   | { readonly type: "joined" | "changed" | "left"; readonly entry: RosterEntry }
   /** The view became up to date, or stale. */
   | { readonly type: "current" | "not-current" };
 
+/** A live view of the roster, from `session.watchRoster`. */
 export type RosterWatch = {
   /** False until the first snapshot, and while the connection is down or stalled. */
   readonly current: () => boolean;

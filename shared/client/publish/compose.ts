@@ -20,6 +20,7 @@ import type { Identity } from "../auth/identity.ts";
 /** A message body: plain text or a list of parts. */
 export type Content = string | readonly Part[];
 
+/** Options of `session.send`, `dm` and `ask`. */
 export type MessageOptions = {
   /** Names of peers to notify, case-insensitive, at most 64. For a text body, defaults to each `@name` in the text. */
   readonly mentions?: readonly string[];

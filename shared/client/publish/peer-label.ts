@@ -5,6 +5,8 @@ import type { Notice } from "../inbox/item.ts";
 const PLAIN_NAME = /^[\w-]+$/;
 
 /**
+ * Formats a peer's name for display, so that one peer cannot pass for another.
+ *
  * Returns `carol` only for the actor `carol` of the viewer's own owner. Any other display name is followed by the
  * verified address: `Carol (c2)` for the viewer's own actor `c2`, and `carol (u_….x)` for another owner's actor.
  * A name that is not one plain word is quoted, so that it cannot imitate an address or the text around it.
@@ -19,7 +21,9 @@ export function peerLabel(
   return `${PLAIN_NAME.test(name) ? name : JSON.stringify(name)} (${address})`;
 }
 
-/** Describes a take notice. Use it instead of the notice's own text, which has only unverified display names. */
+/**
+ * Describes who took a role request. Use it instead of the notice's own text, which has only unverified display names.
+ */
 export function describeNotice({ seq, role, taker, previous }: Notice, viewerOwner: string | undefined): string {
   const before = previous === undefined ? "" : `, previously taken by ${peerLabel(previous, viewerOwner)}`;
   return `${peerLabel(taker, viewerOwner)} has taken your request ${seq} to role ${role}${before}`;

@@ -44,6 +44,7 @@ export type EndpointClientOptions = {
   readonly clock?: Partial<RetryClock>;
 };
 
+/** Options of `session.endpoints.call` and `cast`. */
 export type CommandOptions = {
   /** Total time allowed in milliseconds, including contract lookup and retries. */
   readonly deadlineMs?: number;
@@ -64,6 +65,7 @@ export type CommandOptions = {
   readonly bind?: Bind | "described";
 };
 
+/** Retry options of `session.endpoints.call`. */
 export type RepeatOptions = {
   /** Retries transient failures until the deadline. A `write` command is retried only if it certainly did not run. */
   readonly retry?: boolean;
@@ -71,6 +73,7 @@ export type RepeatOptions = {
   readonly attemptMs?: number;
 };
 
+/** Options of `session.endpoints.scatter`. */
 export type ScatterOptions = Pick<CommandOptions, "deadlineMs" | "traceparent" | "target"> & {
   /** How long to collect late replies after the deadline, in milliseconds. Default: 250. */
   readonly graceMs?: number;

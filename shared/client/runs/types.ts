@@ -1,6 +1,7 @@
 /** The API for workflow runs. */
 import type * as shape from "../../protocol/run/shapes.ts";
 
+/** Options of `Runs.result` and `Runs.follow`. */
 export type FollowOptions = {
   /** Stops waiting. The run continues. */
   readonly signal?: AbortSignal;

@@ -39,6 +39,7 @@ export type Limits = {
   readonly probeTimeoutMs: number;
 };
 
+/** The defaults of the `limits` option of `connect`. */
 export const DEFAULT_LIMITS: Limits = {
   publishTimeoutMs: 5000,
   maxPending: 4096,

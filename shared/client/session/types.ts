@@ -81,6 +81,7 @@ export type ListenOptions = {
   readonly durable?: boolean;
 };
 
+/** Options of `session.history`. */
 export type HistoryOptions = {
   /** Maximum number of messages. Selects the newest, or the first from `sinceMs` or `fromSeq` if either is set. */
   readonly limit?: number;

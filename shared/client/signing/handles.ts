@@ -37,7 +37,10 @@ export type LendOptions = {
   readonly live?: boolean | undefined;
 };
 
-/** A handle is text that only its holder can use, so it is safe to send in a message. */
+/**
+ * Issues and uses capability handles, which lend rights to another actor for a limited time. A handle is text that only
+ * its holder can use, so it is safe to send in a message.
+ */
 export type Handles = {
   /** Lends some of your own rights. */
   readonly issue: (options: LendOptions) => Promise<string>;

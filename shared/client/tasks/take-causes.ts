@@ -1,6 +1,10 @@
 /** The reasons why a session cannot take requests for its role, with advice for each (§8.1). */
 import { type CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
 
+/**
+ * Why a session cannot take requests for its role. The delivery service is not running (`no-daemon`), too old
+ * (`old-daemon`), not responding (`no-answer`) or `busy`, or the credential does not permit it (`old-credential`).
+ */
 export type TakeCause = "no-daemon" | "old-daemon" | "old-credential" | "no-answer" | "busy";
 
 export const TAKE_CAUSES: Readonly<Record<TakeCause, { readonly message: string; readonly next: string }>> = {

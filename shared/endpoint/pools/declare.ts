@@ -7,7 +7,11 @@ import { type HostedEndpoint, hostEndpoint } from "../host.ts";
 
 type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capability" | "admissionCeiling">;
 
-/** Declares a command whose submissions wait in a queue until a worker takes them. See `startWorker`. */
+/**
+ * Declares a command whose submissions wait in a queue until a worker takes them. See `startWorker`.
+ *
+ * By default, `capacity` is 10,000, `leaseMs` is 15 seconds, `expiryMs` is one day and `maxAttempts` is 5.
+ */
 export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {
   const { capacity = 10_000, leaseMs = 15_000, expiryMs = 86_400_000, maxAttempts = 5 } = declaration;
   const pool: PoolSettings = { capacity, leaseMs, expiryMs, maxAttempts };

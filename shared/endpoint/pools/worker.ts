@@ -31,6 +31,7 @@ export type WorkItem = {
   readonly traceparent: string | undefined;
 };
 
+/** Options of `startWorker`. */
 export type WorkerOptions<P extends CommandDeclaration = CommandDeclaration> = {
   readonly endpoint: string;
   /** A declaration made with `definePool`. */
@@ -41,11 +42,13 @@ export type WorkerOptions<P extends CommandDeclaration = CommandDeclaration> = {
   readonly onTrouble?: (error: CotalError) => void;
 };
 
+/** Runs one item of a work pool and returns its result. Pass it to `startWorker`. */
 export type WorkFunction<P extends CommandDeclaration> = (
   args: P extends { readonly input: infer I extends z.ZodType } ? z.output<I> : undefined,
   item: WorkItem,
 ) => Promise<P extends { readonly output: infer O extends z.ZodType } ? z.input<O> : void>;
 
+/** A running worker, from `startWorker`. */
 export type Worker = {
   /** Resolves when the worker has stopped, with the error that stopped it if there was one. */
   readonly closed: Promise<CotalError | undefined>;
@@ -55,7 +58,10 @@ export type Worker = {
 
 type Work = (args: never, item: WorkItem) => Promise<unknown>;
 
-/** Resolves once the pool has answered. The session's actor needs the capability `ENDPOINT:worker`. */
+/**
+ * Starts taking items from a work pool and running `work` on each. Resolves once the pool has answered. The session's
+ * actor needs the capability `ENDPOINT:worker`.
+ */
 export async function startWorker<P extends CommandDeclaration>(
   session: Pick<Session, "call" | "closed">,
   options: WorkerOptions<P>,

@@ -13,7 +13,9 @@ export const GoalStatus = z.object({
   endpoint,
   id: z.string(),
   state: z.enum(["rejected", ...GOAL_STATES]),
+  /** A digest of the submission, which its retries share. */
   fingerprint: z.string(),
+  /** When the submission was accepted or rejected. */
   decidedAt: count,
   /** Absent if the submission was rejected. */
   command: z.string().optional(),

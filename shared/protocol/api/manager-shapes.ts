@@ -17,6 +17,7 @@ const line = z.string().min(1).max(256);
 export const AgentRef = z.object({ name: token, owner: token.optional(), uid: uid.optional() });
 export type AgentRef = z.infer<typeof AgentRef>;
 
+/** The argument of `Agents.spawn`. */
 export const SpawnArgs = z.strictObject({
   persona: id,
   /** Fails with `already-exists` if taken. The default is the persona's name, numbered if needed: `worker_2`. */
@@ -68,6 +69,7 @@ export type AgentState = z.infer<typeof AgentState>;
 export const AgentEnd = z.object({ at: count, by: z.string(), reason: z.string() });
 export type AgentEnd = z.infer<typeof AgentEnd>;
 
+/** A managed agent and its current state. */
 export const AgentInfo = z.object({
   name: token,
   owner: token,
@@ -85,15 +87,18 @@ export const AgentInfo = z.object({
   model: z.string().optional(),
   /** The process ID of the agent program, on its manager's host. */
   pid: count.optional(),
+  /** The process ID of the runner, which connects the agent program to the space. */
   runnerPid: count.optional(),
   restarts: count,
   turns: count,
-  /** Present if the agent program reports its usage. */
+  /** Model tokens used. Present if the agent program reports its usage. */
   tokens: count.optional(),
+  /** The instance id of its manager. */
   manager: uid,
   /** As `owner.actor`. */
   spawnedBy: z.string(),
   spawnedAt: count,
+  /** The workflow run that the agent belongs to. */
   run: id.optional(),
   team: z.string().optional(),
   worktree: z.object({ name: id, branch: z.string(), path: z.string() }).optional(),
@@ -124,6 +129,7 @@ export const DespawnArgs = z.strictObject({
 });
 export type DespawnArgs = z.infer<typeof DespawnArgs>;
 
+/** The actions of `Agents.control`. `interrupt` cancels the current turn. */
 export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", "restart-fresh"]);
 export type ControlAction = z.infer<typeof ControlAction>;
 export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
@@ -137,13 +143,14 @@ export const LogsArgs = z.strictObject({
   limit: count.min(1).max(10_000),
 });
 export type LogsArgs = z.infer<typeof LogsArgs>;
-/** `kind` is `prompt`, `text`, `tool`, `permission`, `turn`, `output` or `runner`. */
+/** An entry of an agent's log. `kind` is `prompt`, `text`, `tool`, `permission`, `turn`, `output` or `runner`. */
 export const LogEntry = z.object({ seq: count, at: count, kind: z.string(), text: z.string() });
 export type LogEntry = z.infer<typeof LogEntry>;
 /** `truncated` means that further entries did not fit in the reply, and `ended` that the agent will write no more. */
 export const LogsAnswer = z.object({ entries: z.array(LogEntry), truncated: z.boolean(), ended: z.boolean() });
 export type LogsAnswer = z.infer<typeof LogsAnswer>;
 
+/** The argument of `Agents.turn`. A turn is one prompt and the work that the agent does in response. */
 export const TurnArgs = z.strictObject({
   agent: AgentRef,
   prompt: z.string().max(131_072),
@@ -159,6 +166,7 @@ export const TurnResult = z.object({
 });
 export type TurnResult = z.infer<typeof TurnResult>;
 
+/** The argument of `Agents.ask`. */
 export const AskArgs = TurnArgs.extend({
   /** The fields of the answer and their types. */
   schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
@@ -166,15 +174,26 @@ export const AskArgs = TurnArgs.extend({
   attempts: count.min(1).max(100).optional(),
 });
 export type AskArgs = z.infer<typeof AskArgs>;
+/** The result of `Agents.ask`. `value` has the fields of the requested `schema`. */
 export const AskResult = z.object({ value: z.record(z.string(), z.unknown()) });
 export type AskResult = z.infer<typeof AskResult>;
 
 /** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
 export const AGENT_FAILURE = "ai.cotal.agent.failure";
-/** `down`: the agent has ended, could not start or does not exist. `permit`: it has used up one of its `permits`. */
+/**
+ * Why a `spawn`, `turn` or `ask` failed.
+ *
+ * - `down`: the agent has ended, could not start or does not exist.
+ * - `permit`: it has used up one of its `permits`.
+ * - `deadline`: it did not finish its turn within `timeoutMs`.
+ * - `no-answer`: it did not give the answer that `ask` requested.
+ * - `worktree-busy`: another agent is using the worktree.
+ * - `capacity`: every manager that has the persona is full.
+ */
 export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy", "capacity"]);
 export type AgentFailure = z.infer<typeof AgentFailure>;
 
+/** A persona: the settings and instructions from which a manager starts an agent. */
 export const PersonaInfo = z.object({
   name: id,
   /** A file on a manager's host, or a definition sent with `persona-set`. */
@@ -200,6 +219,7 @@ export const PersonaSetArgs = z.strictObject({ name: id, text: z.string().max(MA
 export const PersonaSetAnswer = z.object({ changed: z.boolean(), warnings: z.array(z.string()) });
 export type PersonaSetAnswer = z.infer<typeof PersonaSetAnswer>;
 
+/** A manager, which is the daemon that runs agents. `capacity` is its maximum number of agents. */
 export const ManagerInfo = z.object({
   instanceId: uid,
   capacity: count,

@@ -5,6 +5,7 @@
  * about it.
  */
 
+/** The values of `CotalError.code`. Each is explained in docs/reference/errors.md#error-codes. */
 export const ErrorCode = {
   BadRequest: "bad-request",
   UnsupportedVersion: "unsupported-version",
@@ -63,10 +64,15 @@ export type CotalErrorOptions = {
 /** The error thrown by every public function. It never contains a secret or a message payload. */
 export class CotalError extends Error {
   override readonly name = "CotalError";
+  /** Test this instead of the message. The codes are explained in docs/reference/errors.md. */
   readonly code: ErrorCode;
+  /** A suggested next step for the user, in one sentence. */
   readonly next: string | undefined;
+  /** Whether the operation took effect. Treat `undefined` as `unknown`. */
   readonly outcome: Outcome | undefined;
+  /** Structured extras, such as how long to wait before retrying. */
   readonly details: readonly ErrorDetail[];
+  /** A custom endpoint's own error code, in reverse-DNS form. `code` is then the closest standard code. */
   readonly extension: string | undefined;
 
   constructor(code: ErrorCode, message: string, options: CotalErrorOptions = {}) {

@@ -43,6 +43,7 @@ export type TakeReply = z.infer<typeof TakeReply>;
 /** A role holder. `taker` has the request now, and `previous` had it before it was redelivered. */
 const party = z.looseObject({ id: z.string(), name: z.string() });
 
+/** The status of a role request, which the protocol calls an anycast. `seq` identifies the request. */
 export const AnycastStatus = z.union([
   z.looseObject({ state: z.literal("waiting"), seq: sequence, role: z.string() }),
   z.looseObject({

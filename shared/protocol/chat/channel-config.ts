@@ -13,6 +13,7 @@ import { badRequest } from "../base/errors.ts";
 export const DEFAULTS_KEY = "=defaults";
 export const SPACE_KEY = "=space";
 
+/** A `durable` channel stores posts for members that are offline. A `live` channel does not. */
 export const DeliveryClass = z.enum(["live", "durable"]);
 export type DeliveryClass = z.infer<typeof DeliveryClass>;
 
@@ -26,6 +27,7 @@ export const ChannelConfig = z.looseObject({
 });
 export type ChannelConfig = z.infer<typeof ChannelConfig>;
 
+/** The settings of channels that do not set their own. */
 export const ChannelDefaults = z.looseObject({
   replay: z.boolean().optional(),
   replayWindow: z.string().regex(REPLAY_WINDOW).optional(),

@@ -16,6 +16,7 @@ export type LinkSecret =
   | { readonly kind: "token"; readonly token: string }
   | { readonly kind: "password"; readonly user: string; readonly pass: string };
 
+/** A parsed join link, such as `cotal://localhost:4222/main?channel=general`. */
 export type JoinLink = {
   /** `host:port`, never with credentials. */
   readonly server: string;

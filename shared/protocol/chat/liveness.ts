@@ -6,6 +6,10 @@ import { z } from "zod";
 import { parseJson } from "../base/json.ts";
 import { Plane } from "../base/subjects.ts";
 
+/**
+ * `bound`: the service is serving. `unbound`: it is not. `stale`: the instance that answered has lost its lease to
+ * another. `unknown`: the probe got no valid answer.
+ */
 export const ResponderState = z.enum(["bound", "unbound", "stale", "unknown"]);
 export type ResponderState = z.infer<typeof ResponderState>;
 
@@ -16,6 +20,7 @@ export const LivenessAnswer = z.looseObject({
 });
 export type LivenessAnswer = z.infer<typeof LivenessAnswer>;
 
+/** The result of `session.liveness`. `instance` identifies the instance that answered. */
 export type LivenessGrade = { readonly responder: ResponderState; readonly instance?: string };
 
 /** The result of a probe. Without a reply, only the broker's no-responders status counts as `unbound`. */

@@ -18,6 +18,7 @@ export const ArtifactPart = z.looseObject({
   size: z.number().min(0),
 });
 export const ExtensionPart = z.looseObject({ kind: z.string().regex(REVERSE_DNS) });
+/** One piece of a message: text, JSON data, a reference to a file (artifact), or a kind of your own. */
 export const Part = z.union([TextPart, DataPart, ArtifactPart, ExtensionPart]);
 
 export type TextPart = { kind: "text"; text: string };
@@ -35,6 +36,7 @@ export type Part = TextPart | DataPart | ArtifactPart | ExtensionPart;
 /** Marks a reply that was sent on a managed agent's behalf, not by its model. Do not answer it automatically. */
 export const AUTOMATIC_PART = "ai.cotal.automatic";
 
+/** Creates a text part. */
 export function text(value: string): TextPart {
   return { kind: "text", text: value };
 }

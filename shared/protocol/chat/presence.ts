@@ -20,7 +20,7 @@ export const PROTOCOL_VERSION = "0.5";
 export const PresenceStatus = z.enum(["idle", "waiting", "working", "offline"]);
 export type PresenceStatus = z.infer<typeof PresenceStatus>;
 
-/** How willing an actor is to be interrupted, overall (`dnd` is "do not disturb") and per channel. */
+/** How willing an actor is to be interrupted. `dnd` is "do not disturb". */
 export const AttentionMode = z.enum(["open", "dnd", "focus"]);
 export const ChannelMode = z.enum(["quiet", "muted"]);
 
@@ -131,24 +131,32 @@ export type RosterCondition = {
   readonly since?: number;
 };
 
-/** A peer's presence at the time it was read. */
+/** A peer's presence at the time it was read. Times are in epoch milliseconds. */
 export type RosterEntry = {
+  /** `owner.actor`. */
   readonly id: string;
   readonly name: string;
   readonly kind: "agent" | "endpoint";
   readonly role?: string;
   /** `offline` if the peer reported that, or its last heartbeat is older than the liveness window. */
   readonly status: PresenceStatus;
+  /** False if `status` is `offline`. */
   readonly live: boolean;
+  /** What the peer says it is doing. */
   readonly activity?: string;
+  /** How willing the peer is to be interrupted: `open`, `dnd` (do not disturb) or `focus`. */
   readonly attention?: string;
+  /** What is holding the peer up, such as a rate limit. */
   readonly condition?: RosterCondition;
+  /** When the status or activity last changed. */
   readonly statusSince?: number;
   readonly activitySince?: number;
+  /** When the peer last made progress in its work. */
   readonly activeAt?: number;
   readonly lifecycleUid?: string;
   readonly runtime?: PresenceRuntime;
   readonly protocolVersion?: string;
+  /** The last heartbeat. */
   readonly ts: number;
 };
 

@@ -14,6 +14,7 @@ export const ConnectionLimits = z.strictObject({
 });
 export type ConnectionLimits = z.infer<typeof ConnectionLimits>;
 
+/** The result of `session.space`. */
 export const SpaceSettings = z.strictObject({
   v: z.literal(1),
   space: z.string(),
@@ -21,9 +22,9 @@ export const SpaceSettings = z.strictObject({
   /** Clients always read through the delivery service. */
   reads: z.literal("mediated"),
   replicas: z.union([z.literal(1), z.literal(3)]),
-  /** The desired number of fan-out member groups. The progress markers record the number in use. */
+  /** The desired number of member groups, which spread channel fan-out across delivery service instances. */
   groups: groupCount,
-  /** Principal of each daemon, dot-form, by service name. */
+  /** Each daemon's `owner.actor`, by service name. */
   daemons: z.record(z.string(), z.string()),
   limits: z.strictObject({ agent: ConnectionLimits }),
 });

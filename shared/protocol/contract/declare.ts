@@ -20,6 +20,7 @@ import {
 import { contractInvalid } from "./limits.ts";
 import { TraitAttachment, isGoverned } from "./traits.ts";
 
+/** One command of an endpoint. For a stored command, use `defineAction` or `definePool`. */
 export type CommandDeclaration = {
   readonly name: string;
   /** Argument and result schemas. Omit either if it has no payload. */
@@ -42,12 +43,15 @@ export type CommandDeclaration = {
 
 export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodType };
 
+/** A versioned group of an endpoint's commands, records and events. It is unrelated to a NATS cluster. */
 export type ClusterDeclaration = {
   /** `<reverse-DNS name>.v<n>`. */
   readonly urn: string;
   readonly revision: number;
+  /** The kinds of record, each made with `defineRecord`. */
   readonly attributes?: readonly SchemaDeclaration[];
   readonly commands: readonly CommandDeclaration[];
+  /** The events that `host.emit` may publish. */
   readonly events?: readonly SchemaDeclaration[];
 };
 

@@ -58,6 +58,7 @@ export const PoolSettings = z.object({
 });
 export type PoolSettings = z.infer<typeof PoolSettings>;
 
+/** An `ephemeral` command goes directly to a running instance. A `journal` command is stored before it runs. */
 export const CommandClass = z.enum(["ephemeral", "journal"]);
 export type CommandClass = z.infer<typeof CommandClass>;
 

@@ -11,6 +11,7 @@
 import { badRequest } from "../base/errors.ts";
 import { form, writeToken } from "./forms.ts";
 
+/** How the target of a command, the actor that it acts on, must relate to the caller. */
 export const AuthzMode = {
   /** The target is the caller. */
   Self: "self",

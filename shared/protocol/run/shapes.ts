@@ -20,6 +20,7 @@ export const isActive = (state: RunState): boolean => state === "running" || sta
 export const RunError = z.object({
   code: z.string(),
   message: z.string(),
+  /** A suggested next step. */
   next: z.string().optional(),
   line: count.optional(),
   /** An excerpt of the source that marks the position. */
@@ -27,6 +28,7 @@ export const RunError = z.object({
 });
 export type RunError = z.infer<typeof RunError>;
 
+/** A workflow run, as `Runs.list` shows it. Times are in epoch milliseconds. */
 export const RunSummary = z.object({
   runId,
   name: z.string(),
@@ -47,6 +49,7 @@ export type RunSummary = z.infer<typeof RunSummary>;
 export const RunLogLine = z.object({ id: z.string(), at: count, text: z.string() });
 export type RunLogLine = z.infer<typeof RunLogLine>;
 
+/** A workflow run with its output and log. */
 export const Run = RunSummary.extend({
   /** The value passed to `cotal.output`. `null` until the run has completed. */
   output: z.unknown(),
@@ -61,6 +64,7 @@ export type Run = z.infer<typeof Run>;
 /** `refused` means that the host cannot perform the step. Resuming the run tries it again. */
 export const StepState = z.enum(["pending", "ok", "failed", "cancelled", "refused"]);
 
+/** One step in a run's timeline. Times are in epoch milliseconds. */
 export const RunStep = z.object({
   /** Identifies the step within its run, for example `/parallel:checks#0/b:lint/turn:fix#0`. */
   key: z.string(),
@@ -82,12 +86,15 @@ export const RunStep = z.object({
 export type RunStep = z.infer<typeof RunStep>;
 
 const program = {
+  /** The workflow's source code. */
   source: z.string(),
   /** Shown in listings and error positions. Usually the file name. */
   name: label.optional(),
+  /** The value of `cotal.input`. */
   input: z.unknown().optional(),
 };
 
+/** The argument of `Runs.start`. */
 export const StartArgs = z.strictObject({
   ...program,
   /** Starting again with the same key returns the same run, or `conflict` if the program or input differs. */
@@ -101,6 +108,7 @@ export type StartArgs = z.infer<typeof StartArgs>;
 export const Started = RunSummary.extend({ created: z.boolean() });
 export type Started = z.infer<typeof Started>;
 
+/** The filter of `Runs.list`. For the next page, pass the `cursor` of the previous one. */
 export const ListArgs = z.strictObject({
   states: z.array(RunState).max(6).optional(),
   /** Matches any part of a run's name. */
@@ -114,7 +122,7 @@ export const ListArgs = z.strictObject({
 });
 export type ListArgs = z.infer<typeof ListArgs>;
 
-/** Newest first. `cursor` is absent on the last page. */
+/** One page of runs, newest first. `cursor` is absent on the last page. */
 export const RunPage = z.object({ runs: z.array(RunSummary), total: count, cursor: z.string().optional() });
 export type RunPage = z.infer<typeof RunPage>;
 
@@ -137,7 +145,10 @@ export const StepsArgs = RunArgs.extend({
 });
 export type StepsArgs = z.infer<typeof StepsArgs>;
 
-/** In the order in which the steps started. `cursor` is absent on the last page. */
+/**
+ * One page of steps, in the order in which they started. `cursor` is absent on the last page. To read only later
+ * changes, pass `position` as `changedAfter`.
+ */
 export const StepPage = z.object({ steps: z.array(RunStep), total: count, cursor: count.optional(), position: count });
 export type StepPage = z.infer<typeof StepPage>;
 
@@ -200,13 +211,17 @@ export const ScheduleSetArgs = ScheduleArgs.extend({
 });
 export type ScheduleSetArgs = z.infer<typeof ScheduleSetArgs>;
 
+/** A cron schedule that starts runs. */
 export const Schedule = z.object({
+  /** The schedule's name. */
   schedule: z.string(),
   name: z.string(),
   createdBy: z.string(),
   cron: z.string(),
   timeZone: z.string(),
+  /** Whether a run starts even while the previous one is unfinished. */
   overlap: z.boolean(),
+  /** The next tick, in epoch milliseconds. */
   nextAt: count.optional(),
   lastRunId: runId.optional(),
   /** Why the latest tick started no run. */

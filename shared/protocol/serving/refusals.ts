@@ -80,6 +80,7 @@ export const REFUSALS = {
   invalid_evidence: [500, "a stored record is invalid", "ask the operator to check the serving log"],
   unavailable: [503, "the service is unavailable", RESEND],
 } as const satisfies Record<string, readonly [status: keyof typeof CODES, message: string, next: string]>;
+/** Why a request was refused, such as `operation_conflict`. All values are in docs/reference/serving-refusals.md. */
 export type Reason = keyof typeof REFUSALS;
 
 /** Refusals that can also follow the acceptance of a command, so they do not prove that it had no effect. */
@@ -97,6 +98,7 @@ const INCONCLUSIVE: readonly Reason[] = [
 /** A refused request. `evidence` holds further fields of the response, such as the record of a rejection. */
 export class Refusal extends CotalError {
   readonly reason: Reason;
+  /** The HTTP status code. */
   readonly status: number;
   readonly evidence: Readonly<Record<string, unknown>>;
 

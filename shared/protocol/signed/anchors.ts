@@ -26,6 +26,7 @@ const NamePattern = z
   .max(256)
   .regex(/^(?:\*|[A-Za-z0-9.-]+(?:\.\*)?)$/, "expected a name such as com.acme.deploy, com.acme.* or *");
 
+/** The argument of `Anchors.add`. */
 export const AnchorSpec = z.object({
   keyId: KeyId,
   /** An Ed25519 key, encoded as a NATS user nkey. */
@@ -44,6 +45,7 @@ export type AnchorSpec = z.infer<typeof AnchorSpec>;
 /** The status row of an anchor or handle. It exists only after revocation, and never changes. */
 export const Revocation = z.object({ revokedAt: UnixSeconds });
 
+/** A trust anchor: a public key that is registered to sign certain artifacts. Times are Unix seconds. */
 export const Anchor = AnchorSpec.extend(Revocation.partial().shape);
 /** A registered key. Times are Unix seconds. */
 export type Anchor = z.infer<typeof Anchor>;

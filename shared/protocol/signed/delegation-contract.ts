@@ -44,11 +44,14 @@ export const RevokeArgs = z.strictObject({
 });
 export type RevokeArgs = z.infer<typeof RevokeArgs>;
 
+/** One result of `Handles.list`. */
 const ListedHandle = z.object({
   id: z.string(),
   holder: z.string(),
   endpoints: z.array(z.string()),
+  /** When it expires. */
   exp: UnixSeconds,
+  /** Why it cannot be used now. Absent if it is valid. */
   problem: z.string().optional(),
 });
 /** `exp` is in Unix seconds, and `problem` says why the handle cannot be used now. */

@@ -45,6 +45,7 @@ const Read = z
     "expected record[.KIND[.ID]] or event[.NAME]",
   );
 
+/** What a handle lends on one endpoint: commands to call, and records or events to watch (`reads`). */
 export const HandleGrant = z
   .strictObject({
     endpoint: z

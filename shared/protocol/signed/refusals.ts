@@ -4,6 +4,7 @@ import { CotalError, ErrorCode, Outcome, toCotalError } from "../base/errors.ts"
 const DETAIL_KIND = "ai.cotal.artifact-refused";
 const { ContractInvalid, PermissionDenied, Expired, FailedPrecondition, Conflict } = ErrorCode;
 
+/** For each reason, the error's `code` and `next`. */
 const REASONS = {
   malformed: [ContractInvalid, "pass it exactly as it was issued"],
   unsigned: [FailedPrecondition, "ask the operator to sign it with cotal trait sign"],

@@ -10,6 +10,7 @@ export type TraitRelease = z.infer<typeof TraitRelease>;
 export const TraitStatement = z.union([GovernedAttachment, TraitRelease]);
 export type TraitStatement = z.infer<typeof TraitStatement>;
 
+/** A guard or price (a governed trait) on one version of a command. The operator must sign it. */
 export const DeclaredTrait = GovernedAttachment.omit({ space: true, keyId: true, sig: true });
 /** A governed trait of one version of a command. */
 export type DeclaredTrait = z.infer<typeof DeclaredTrait>;
