@@ -24,7 +24,10 @@ export type Directory = {
   readonly members: (channel: string) => Promise<readonly string[]>;
   /** Channels that had two or more online members a moment ago, so that any sender has an audience. */
   readonly busyChannels: LRUCache<string, true>;
-  /** Records this lifecycle's lookup. Returns true if many made one recently, so senders should cache answers. */
+  /**
+   * Notes that the lifecycle `uid` made a lookup. Returns true if `MANY_SENDERS.max` different lifecycles did so
+   * recently, in which case senders may cache an `online` answer for longer.
+   */
   readonly countSender: (uid: string) => boolean;
 };
 

@@ -156,7 +156,7 @@ async function handleEffect(journal: Journal, work: Accepted, request: WorkReque
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);
   if (stored === undefined && forced === undefined) return { next: "run" };
   // Do not run it: either its outcome is already stored, or it must end now and is recorded as cancelled.
-  // That record must name the retirement of the actor that the work targets. Without a target, its UID is empty.
+  // A cancellation holds the target's lifecycle UID (empty without a target) and the retirement ID derived from it.
   const target = work.fact.target?.lifecycleUid ?? "";
   const cancelled = { opId: managedRetirementOpId(target), target };
   await finishEffect(journal, work, stored ?? { outcome: "cancelled", cancelled, error: forced?.error });

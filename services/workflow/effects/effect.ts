@@ -21,7 +21,8 @@ export type Effect<K extends EffectKind> = {
   /** Starts the effect if necessary, and reports its progress. */
   advance(run: EffectContext, request: EffectRequest<K>): Promise<Progress>;
   /**
-   * Reports progress without starting anything, so that a step which ended while the run was unloaded can win a race.
+   * Reports progress without starting anything. Called before `stop`, so that an effect that has already ended, for
+   * example while the run was unloaded, keeps its outcome and can still win a `race`.
    */
   peek?(run: EffectContext, request: EffectRequest<K>): Promise<Progress | undefined>;
   stop?(run: EffectContext, step: RecordedStep): Promise<void>;

@@ -6,7 +6,7 @@
  *
  * Invariants
  * 1. A subscription stays open for a short time after `add`. The caller ignores any messages that still arrive on it.
- * 2. Every request flushes the batch, so reply subscriptions exceed the limit on pending requests by at most one.
+ * 2. `transport.ts` calls `flush` after each request, so it has at most `maxPending + 1` reply subscriptions open.
  * 3. The timer does not keep the process alive.
  */
 import type { Subscription } from "@nats-io/transport-node";

@@ -1,4 +1,9 @@
-/** One step of a branch: its key, its entry in the journal, and the result that the program receives. */
+/**
+ * One step of a workflow program: its key, its entry in the journal, and the result that the program receives.
+ *
+ * A step is an effect, or a scope such as `parallel`, which runs child branches. `branch.walk` is the current execution
+ * of the program, which starts at its first line and replays the journal.
+ */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { STEP_SIGNATURES } from "../library/signatures.ts";
 import { assertRecordable, canonicalFields, measure, toJson } from "../runtime/data.ts";
@@ -10,6 +15,7 @@ import { type Branch, CANCELLED } from "./branch.ts";
 import { branchPath, digest, keyOf } from "./journal.ts";
 import { never } from "./walk.ts";
 
+/** Hashes the inputs that must be the same on replay. For a scope, these include its kind and name. */
 function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
   const { hashed } = STEP_SIGNATURES[kind];
   let fields: ValueRecord = input;
@@ -77,8 +83,8 @@ export class Step {
 
   /**
    * Returns a promise if the step must wait before it starts an effect: after a resume, a step inside a scope waits
-   * until all branches have replayed. A walk is one execution of the program. In a dry walk (`walk.trace` is set),
-   * which only inspects the journal, the promise never resolves.
+   * until all branches have replayed. In a dry walk (`walk.trace` is set), which only inspects the journal, the promise
+   * never resolves.
    */
   readyToAct(): Promise<void> | undefined {
     const { walk } = this.branch;

@@ -16,7 +16,10 @@ const DRAFT = "https://json-schema.org/draft/2020-12/schema";
 const LOCAL = /^(?!.*%2[5f])#(?:\/[\w.$~!&'()*+,;=:@?%-]+)*$/i;
 
 export type SchemaFacts = {
-  /** For each subschema's pointer (`""` is the root), the `$ref`s that validate the same value, not a child of it. */
+  /**
+   * Maps each subschema's pointer (`""` is the root) to the `$ref`s that apply to the same value as the subschema: its
+   * own, and those under keywords such as `allOf`, but not under `properties`. `ref-chains.ts` checks them for cycles.
+   */
   readonly regions: ReadonlyMap<string, readonly string[]>;
   /** Digests of the artifacts it refers to. */
   readonly artifacts: ReadonlySet<string>;
