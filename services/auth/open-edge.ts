@@ -42,7 +42,10 @@ export type OpenEdge = {
   readonly stopIntake: () => Promise<void>;
 };
 
-/** Checks a client without a bearer token: a side of an attach session or a handle's holder, or else an instance. */
+/**
+ * Checks a client that has no bearer token. A delegated client is one side of an attach session, or a handle's holder.
+ * Any other is checked as an endpoint instance.
+ */
 const resolveLogin: ResolveLogin = (options, claimed) =>
   (claimed.profile === DELEGATED_PROFILE ? delegatedLogin : instanceLogin)(options, claimed);
 

@@ -21,7 +21,7 @@ import type { ProcessorTelemetry } from "./telemetry.ts";
 export type SpaceOptions = QuotaLimits & {
   readonly url: string;
   readonly telemetry: ProcessorTelemetry;
-  /** The open spaces, by name. */
+  /** The spaces that the gateway currently serves, by name. */
   readonly realms: Map<string, Realm>;
 };
 

@@ -1,4 +1,11 @@
-/** NATS permissions for the delivery service's traffic monitor, which finds clients that disrupt others. */
+/**
+ * NATS permissions for the traffic monitor (`services/delivery/monitor`), which finds clients that disrupt others.
+ *
+ * - A wildcard reply subject makes the broker drop other clients' replies from the store account. The monitor detects
+ *   that with probe requests to itself, and then inspects the messages to that account to find the sender.
+ * - The broker cannot cancel a pull that never expires on a role's queue (the `task` stream). The monitor uses such
+ *   pulls up by queueing empty role requests, which it then deletes.
+ */
 import { IMPORT_REPLIES, inboxGrant, jsApi } from "../protocol/base/broker-subjects.ts";
 import { spaceNames } from "../protocol/base/names.ts";
 import { spaceSubjects } from "../protocol/base/subjects.ts";

@@ -1,11 +1,12 @@
 /**
- * Remembers which posts members have recently reported as handled. Every process receives every report, because a
- * member does not know which one writes its copies.
+ * Remembers which posts members have recently reported as handled live, so that fan-out can skip their copies. Every
+ * process receives every report, because a member does not know which one writes its copies.
  *
  * Invariants
  * 1. A report affects only the lifecycle in its subject, which the broker has authorised.
  * 2. Forgetting or ignoring a report is always safe: the copies are then stored.
- * 3. Reports are used only while many members send them, so a few cannot make fan-out wait.
+ * 3. Fan-out delays posts to let reports arrive. Reports are therefore used only while many members send them, so that
+ *    a few cannot cause that delay.
  */
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
 import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";

@@ -1,4 +1,7 @@
-/** Registers, renews and revokes the instance of an approved service (§13.1). Each can be repeated after a crash. */
+/**
+ * Registers, renews and revokes the instance of a user-owned service (§13.1). Each can be repeated after a crash.
+ * A proposal asks the owner to let one actor, its `host`, serve an endpoint. The owner answers through a checkpoint.
+ */
 import { z } from "zod";
 import type { RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -44,7 +47,10 @@ export async function registerApproved(
   return registerService(approved, caller, request);
 }
 
-/** Replaces the ledger steps of an ordinary registration with those of the service's instance authority. */
+/**
+ * An ordinary registration calls `begin` (freeze the gate), `open`, `recordLogin` and `enter` (record the credential).
+ * This replaces them with steps that the auth service runs on the service's instance authority.
+ */
 function throughAuthority(context: ServiceContext, proposal: Proposal, userKey: string): Serving {
   return {
     ...context.serving,
@@ -75,7 +81,7 @@ async function revokePredecessors(context: ServiceContext, successor: Proposal):
 
 /** Withdraws a proposal or revokes its approval. Throws until the instance is confirmed disconnected. */
 export async function revokeService(context: ServiceContext, proposal: Proposal): Promise<ServiceStatus> {
-  // Settle the checkpoint first, so that no approval can follow the read below.
+  // Withdraw first, so that the owner cannot approve the proposal after its status is read below.
   await withdraw(context, proposal);
   const status = await statusOf(context, proposal);
   if (isApproved(status) || status.state === "revoking") await runStep(context, proposal, { op: "revoke" });

@@ -15,8 +15,9 @@ function key<T>(kind: string, codec: Codec<T>, ...ids: readonly number[]): Key<T
 
 export const servingKey = {
   configuration: key("c", Configuration),
-  /** The current binding. `revision` is the key of the binding with a given revision. */
+  /** The current binding. */
   binding: key("b", Binding),
+  /** The binding with a given revision. */
   revision: (revision: number) => key("v", Binding, revision),
   policy: (principal: number) => key("p", Policy, principal),
   operation: (principal: number, operation: number) => key("o", Operation, principal, operation),
@@ -25,7 +26,10 @@ export const servingKey = {
   rejection: (principal: number, input: number) => key("e", Rejection, principal, input),
 } as const;
 
-/** Finds an operation or rejection inside a commit, which holds those that may not be under their own keys yet. */
+/**
+ * Finds an operation or rejection in the processor's latest commit. Pending operations are stored only there. Outcomes
+ * and rejections are stored there first, and may not have been copied to their own keys yet.
+ */
 export function recordIn<T>({ pending, final }: Active, { hex, codec }: Key<T>): T | undefined {
   const entry = [...pending, ...final].find((candidate) => candidate.key === hex);
   return entry && decode(codec, Buffer.from(entry.record, "hex"));
