@@ -1,4 +1,4 @@
-/** Decides whether a crashed agent restarts or escalates, which retires it (§13.6). */
+/** An agent's restart limits and recent crashes. `supervisor.ts` retires an agent that exceeds the limits (§13.6). */
 import type { Persona } from "../../../shared/agents/persona.ts";
 import type { SpawnArgs } from "../../../shared/protocol/api/manager-shapes.ts";
 

@@ -53,10 +53,11 @@ export function pullItems(nc: NatsConnection, spec: ConsumerSpec, { max, waitMs 
 }
 
 /**
- * Returns the function that acknowledges a delivery. When a pull starts at the stream's first message, the broker scans
- * all subjects that match the consumer, which is slow because each item has its own subject. An acknowledgement
- * removes its message from the stream. A pool with a large backlog therefore delays its latest one briefly, so that the
- * next pull starts after the stream's first message.
+ * Returns the function that acknowledges a delivery. With a large backlog, it delays each pool's latest ack until the
+ * next ack or for `ACK_DELAY.ms`, which keeps that message in the work queue stream.
+ *
+ * Otherwise the next pull could start at the stream's first message. The broker then scans all subjects that match the
+ * consumer, which is slow because each item has its own subject.
  */
 export function createAcknowledger(nc: NatsConnection): (ackSubject: string) => void {
   const held = new Map<string, { readonly ackSubject: string; readonly timer: NodeJS.Timeout }>();

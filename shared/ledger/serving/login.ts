@@ -26,13 +26,16 @@ import { instanceReplacedError, startedCurrentEpoch } from "./keys.ts";
 const MAX_ATTEMPTS = 8;
 const CLOCK_SKEW_SECONDS = 60;
 
-/** Whether the broker accepts the JWT by itself, or asks the auth callout at every connect. */
+/**
+ * How the broker checks the instance's JWT. It accepts a `direct` one by itself, so revoking that one in the ledger
+ * does not stop it from connecting. For a `callout` one, it asks the auth service at every connect.
+ */
 type Admission = "direct" | "callout";
 
 export const readLogin = (ledger: LedgerStore, instanceId: string) =>
   readRow(ledger, "auth", loginKey.instance(instanceId), InstanceLoginRow);
 
-/** Throws `expired` unless `login.userKey` started the instance's current epoch. */
+/** Writes both rows. Throws `expired` unless `login.userKey` started the instance's current epoch. */
 export async function recordLogin(ledger: LedgerStore, login: InstanceLogin, admission: Admission): Promise<void> {
   await retryOnConflict(MAX_ATTEMPTS, () => writeRows(ledger, login, admission));
   // An instance that needs no host is listed as its own, and has no host gate to check.
@@ -58,7 +61,7 @@ async function writeRows(ledger: LedgerStore, login: InstanceLogin, admission: A
     throw instanceReplacedError(endpoint, instanceId);
   }
   const expires = Math.max(login.expires, previous?.expires ?? 0);
-  // A JWT that was issued to this key earlier and bypasses the callout stays usable until it expires.
+  // A `direct` JWT that this key got earlier stays usable, so the new row keeps its expiry.
   const earlierDirect = credential === undefined ? 0 : directExpiry(credential.value, previous);
   const row: InstanceLoginRow = {
     v: 1,
@@ -82,8 +85,8 @@ export function directExpiry(credential: EndpointCredentialRow, login: InstanceL
   if (login === undefined) return credential.exp;
   // The takeover that ended this credential's epoch has already waited for it to expire.
   if (credential.processEpoch < login.epoch) return 0;
-  // An earlier version of Cotal issues JWTs that bypass the callout, and does not update the login row. If the row does
-  // not describe this credential, assume that it is one of those.
+  // If the login row does not describe this credential, assume that an earlier version of Cotal issued it. Such a
+  // version issues `direct` JWTs and does not update the row.
   const isCovered = credential.credentialId === login.userKey && credential.exp <= login.expires;
   return isCovered ? login.directExpires : credential.exp;
 }

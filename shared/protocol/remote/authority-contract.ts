@@ -56,7 +56,10 @@ const user = { actor, installation: instanceId, name, request: RegistrationStep 
 export const ManagerRequest = z.strictObject({ space: z.string(), idToken: z.string().min(1), ...user });
 
 const environment = { owner, environmentId: name, request: RegistrationStep };
-/** The manager generates `secret`. Only the first `secret` presented with a bootstrap secret is accepted afterwards. */
+/**
+ * `bootstrapSecret` comes from the `BootstrapFile`, and the manager generates `secret`. The first request registers
+ * that `secret`, and later ones must present the same one, so only one manager can use the file.
+ */
 export const EnvironmentRequest = z.strictObject({
   space: z.string(),
   ...environment,
@@ -112,8 +115,8 @@ export type AdmitArgs = z.infer<typeof AdmitArgs>;
 export const Admitted = z.object({ instanceId });
 
 /**
- * Names the instance that may be a hosting platform's control manager, which reports its status but runs no agents.
- * After that instance is revoked, the next assignment has the next `assignmentRevision`.
+ * The instance id under which a hosting platform may register its control manager, which reports status but runs no
+ * agents. Once that instance is revoked, `platform-assign` returns a new id with the next `assignmentRevision`.
  */
 export const Assignment = z.strictObject({ accountPublicKey: z.string(), instanceId, assignmentRevision: positive });
 export type Assignment = z.infer<typeof Assignment>;

@@ -1,6 +1,7 @@
 /**
- * The subjects of a space's serving stream. Services and principals appear in them as numbers: a name's number is the
- * stream sequence of the message on its `name` subject.
+ * The subjects of the stream in which Serving stores each service's inputs (the commands for its processor) and records
+ * (its state, see `keys.ts`). Services and principals appear in them as numbers: registering a name stores an empty
+ * message on its `name` subject, and that message's stream sequence is the name's number.
  */
 import { spaceSubjects } from "../base/subjects.ts";
 import type { Key } from "./keys.ts";
@@ -21,7 +22,7 @@ export function servingSubjects(space: string) {
     inputsFrom: (service: number, principal: number) => `${prefix}.in.${service}.${principal}.*`,
     /** Unused, except while a restore fills gaps in the stream. */
     gap: `${prefix}.gap`,
-    /** Where a service's process announces commits to gateways. No dot follows `prefix`, so it is not stored. */
+    /** Where a service's process announces commits to gateways. No dot follows `prefix`, so no stream stores it. */
     commits: `${prefix}commit`,
   } as const;
 }

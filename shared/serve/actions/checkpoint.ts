@@ -97,7 +97,7 @@ function termsOf(
   { schema, approval }: CheckpointOptions<unknown>,
 ): CheckpointTerms {
   const answer = schema && { schema: permissiveSchema(schema) };
-  // A holder may answer without the `approve` capability, so an approval has none: the caller could approve itself.
+  // An approval has no `holder`: a holder answers without the `approve` capability, so the caller could approve itself.
   return approval === true
     ? { ...answer, approval: { prompt, owner: caller.principal.owner, source: `goal ${goalId}` } }
     : { ...answer, holder: { id: from, lifecycleUid: caller.uid } };

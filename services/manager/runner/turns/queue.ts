@@ -2,7 +2,8 @@
  * The inputs that the agent has not finished, in arrival order, and the choice of those for its next turn.
  *
  * Invariants
- * 1. An input stays queued during its turn. It is recorded as handled before it is acknowledged.
+ * 1. An input stays queued during its turn. Unless it is a post or a workflow turn, it is recorded as handled before it
+ *    is acknowledged.
  * 2. A turn carries at most one request, reply or workflow turn, so its final text has one recipient.
  * 3. An input whose turn failed is retried alone, so that it cannot make others fail.
  */
