@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A UID from the backup never gets a credential again. Its gate is created in the final state `retired`.
- * 2. Secrets are not restored. A managed agent, which signs in with its own secret, gets a new one with its next grant.
+ * 2. The digests of agent secrets are not restored. A managed agent's grant takes the first that a manager presents.
  * 3. Read lists are written in their original order. A fan-out marker records the sequence of the last read list that
  *    was applied, which can be translated to the new bucket only if the order is the same.
  */

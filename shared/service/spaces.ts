@@ -120,7 +120,7 @@ async function runSpace<Values>(
   }
 }
 
-/** A daemon mints its own credentials, so an authentication failure suggests that its keys are for another broker. */
+/** A daemon's logins rely on its key folder, so a rejected one suggests that the folder is for another broker. */
 function explainAuthFailure(cause: unknown): unknown {
   if (!(cause instanceof CotalError) || cause.code !== ErrorCode.Unauthenticated) return cause;
   return new CotalError(cause.code, cause.message, {

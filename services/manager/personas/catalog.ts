@@ -28,6 +28,7 @@ const PERSONA_FILE = /^(?!readme\.)([\w-]{1,64})\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */
 export function createCatalog(directories: readonly string[], state: Pick<HostState, "personas">): Catalog {
+  /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
     const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
       name,

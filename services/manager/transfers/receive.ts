@@ -15,7 +15,7 @@ import {
 import type { HostArgs } from "../host-api.ts";
 import type { Bucket } from "./bucket.ts";
 
-/** Sends `piece`, if given, to the receiving manager. Returns whether that manager has the whole transcript. */
+/** Returns whether the receiving manager has the whole transcript. Sends `piece` first; without one, it only asks. */
 export type SendPiece = (piece?: HostArgs<"stage">["piece"]) => Promise<boolean>;
 
 /** `hex` is the transcript's SHA-256 digest. If the upload is unfinished, returns the position to continue from. */
@@ -27,7 +27,7 @@ export async function receiveTranscript(bucket: Bucket, hex: string, sendPiece: 
     if (bytes !== undefined && digestHex(digestOf(bytes)) === hex) await sendTranscript(bytes, sendPiece);
   }
   await bucket.remove(hex);
-  // Chunks may have been missing only because a concurrent request has staged and removed them.
+  // Ask again even if the upload could not be read: a concurrent request may have staged and removed it.
   if (await sendPiece()) return { state: "staged" };
   throw notExecuted(
     ErrorCode.Conflict,

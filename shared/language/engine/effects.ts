@@ -1,4 +1,7 @@
-/** Runs an effect: replays its recorded outcome, or performs it and records one. */
+/**
+ * Runs an effect: replays its recorded outcome, or performs it and records one. `branch.walk` is the current execution
+ * of the program, and `step.deliver` returns or throws a journal entry's outcome to the program.
+ */
 import { isObject } from "../../protocol/base/json.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import { type Value, fault, isRecord } from "../runtime/values.ts";
@@ -13,8 +16,8 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   const step = new Step(kind, args, branch);
   const { settled, entry } = step;
   if (settled) return step.deliver(settled);
-  // `inherited` marks a spawn that this run, a fork, has yet to repeat. A replay that only inspects the journal
-  // (`trace`) cannot repeat it, so it continues with the original run's result.
+  // A fork repeats the original run's spawns, whose entries are marked `inherited`. If `walk.trace` is set, this
+  // execution only inspects the journal and cannot spawn, so it continues with the original run's result.
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => (kind === "turn" || kind === "ask" ? takeTurn(step) : performAndRecord(step)));
 }
@@ -51,7 +54,7 @@ export function record(step: Step, outcome: Completion, endedAt = step.now()): V
   return step.deliver(entry);
 }
 
-/** Applies the language's rules to what the host returned. */
+/** Returns the outcome to record for the host's result, or `retry` for an invalid `ask` answer or an escalation. */
 function review({ kind, input, branch }: Step, outcome: Completion, attempt: number): Completion | "retry" {
   if (outcome.status !== "ok") return outcome;
   switch (kind) {
@@ -82,7 +85,7 @@ async function takeTurn(step: Step): Promise<Value> {
   const { ready, leave } = agents.enqueue(agent);
   try {
     await branch.untilCancelled(ready);
-    // In a cancelled branch this only cancels the step, so it needs no worktree.
+    // `beginTurn` reserves the agent's Git worktree. A cancelled branch skips it: its step is only cancelled, not run.
     if (branch.cancelled) return await performAndRecord(step);
     const refusal = agents.beginTurn(agent);
     return refusal ? record(step, refusal) : await performAndRecord(step).finally(() => agents.endTurn(agent));
