@@ -9,8 +9,8 @@
  * 2. `recheck` normally only compares the revisions of the rows that `check` read from the auth bucket (§13.1). That is
  *    enough because a retirement writes to that bucket first. It repeats the whole check if a revision differs, or if
  *    the token has a view, since views also depend on other buckets.
- * 3. A UID whose reservation row marks it as under service custody is rejected (`readReservation` throws). A UID with
- *    any other reservation row is "ordinary". That never changes, so ordinary UIDs are cached.
+ * 3. A UID that is reserved for a separately managed service is rejected (`readReservation` throws). A UID with any
+ *    other reservation row is "ordinary". Reservations are permanent, so ordinary UIDs are cached.
  * 4. The endpoint commands that the grant allows are looked up last. If an endpoint registers after that, the actor
  *    stays connected and gets its commands at the next connect.
  */

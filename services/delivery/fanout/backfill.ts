@@ -31,8 +31,8 @@ export type BackfillDeps = {
 };
 
 /**
- * Backfills the joins among `unfinished`, the memberships that are joining or leaving. The caller must commit the last
- * batch with the returned progress.
+ * Backfills the `joining` memberships in `unfinished`, committing each batch of copies as it fills. Returns the
+ * progress of every join, which the caller must pass to `commit` to store the last batch.
  */
 export async function backfillJoins(deps: BackfillDeps, unfinished: readonly Member[]): Promise<[number, number][]> {
   const { view, batching } = deps;
@@ -42,6 +42,7 @@ export async function backfillJoins(deps: BackfillDeps, unfinished: readonly Mem
   // Resume started joins first, so that later joins skip the posts that those have copied.
   joining.sort((a, b) => Number(copiedUpTo.has(b.revision)) - Number(copiedUpTo.has(a.revision)));
   const joins: [number, number][] = [];
+  // This call's finished joins, by lifecycle. `view` still has them as `joining`, which `wasMemberAt` does not count.
   const backfilled = new Map<string, Member[]>();
   for (const member of joining) {
     const { lifecycle, row, revision } = member;

@@ -18,9 +18,12 @@ import type { EffectRequest, Host, JournalEntry, RunState } from "../types.ts";
 import { Agents } from "./agents.ts";
 import { foldJournal } from "./journal.ts";
 
-/** Collects what a dry walk finds. A dry walk records nothing, and each branch stops at its first unsettled effect. */
+/**
+ * The findings of a dry walk: a replay that only inspects the journal, for example to plan a migration. It appends
+ * nothing, and each branch stops at its first unsettled effect.
+ */
 export type Trace = {
-  /** Whether to walk the branches that a settled scope cancelled. */
+  /** Whether to also replay the branches that a settled scope cancelled, such as the losers of a race. */
   readonly enterLosers: boolean;
   /** The source line and input of each step that the walk reached, by step key. */
   readonly reached: Map<string, { readonly line: number; readonly input: Json }>;

@@ -66,9 +66,9 @@ export const HistoryAnswer = z.looseObject({
   messages: z.array(StoredMessage),
   /** Start of the next page. Absent at the end of the range. */
   nextSeq: sequence.optional(),
-  /** Set if the oldest of the `last` messages did not fit. Pass it as `upToSeq` to fetch them. */
+  /** Set if a read of the `last` messages reached its size or work limit. Pass it as `upToSeq` to continue. */
   olderUpToSeq: sequence.optional(),
-  /** Number of messages skipped because they are not valid UTF-8. */
+  /** Number of messages skipped because they are not valid UTF-8 or are too large for a reply. */
   unreadable: z.number().int().optional(),
 });
 

@@ -1,10 +1,13 @@
 /**
  * An obligation row stops an endpoint from accepting work for an actor that is being retired (§13.8). The row is first
- * created as `provisional`. Accepting the work sets it to `accepted`, whereas retirement sets it to `rejected`. Both
- * use compare-and-set, so only one succeeds.
+ * created as `provisional`. Accepting the work makes it `accepted`, whereas retirement makes it `rejected`.
+ *
+ * Only one of the two succeeds. `decision` is the kind of work, and determines how:
+ * - `self`: one KV write. A compare-and-set on this row decides.
+ * - `epf`: a submission. The first decision stored in the fact stream (`epf`) wins, and this row copies it.
  *
  * Invariants
- * 1. The schema is strict. `decision` says where the result goes: to the fact stream (`epf`) or a KV record (`self`).
+ * 1. The schema is strict.
  * 2. A row is never deleted. Only its state changes, following `OBLIGATION_EDGES`.
  * 3. An `accepted` row becomes `terminal` only when its work finishes. `rejected` and `terminal` are final.
  */

@@ -37,9 +37,12 @@ export function requestOf(item: InboxItem, me: Session["me"]): Request | undefin
   };
 }
 
-/** If the message answers something that the agent asked on someone's behalf, returns that person's request. */
+/**
+ * A delegation is a message that the agent sent while working on a request. If `item` answers one, returns that
+ * request. An answer names the delegation in `replyTo`, or is an unmarked direct message from its recipient (`to`).
+ */
 export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Request | undefined {
-  // A managed peer's own question has a `contextId`, so two questions that cross are not mistaken for answers.
+  // A message that a managed peer sends during a turn has a `contextId`, so its own question is not taken as an answer.
   const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item);
   const match = delegations.find(({ id, to, at }) =>
     isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
