@@ -213,7 +213,7 @@ function classify(thrown: unknown): Classification {
   ) {
     return notExecuted(ErrorCode.Unavailable, "not connected to the broker");
   }
-  // The remaining cases mean that the connection dropped while a reply was pending.
+  // Any other request or protocol error means that the connection dropped while a reply was pending.
   if (thrown instanceof RequestError || thrown instanceof ProtocolError) {
     return { code: ErrorCode.Unavailable, text: "the connection to the broker was lost", outcome: Outcome.Unknown };
   }

@@ -1,11 +1,13 @@
 /**
- * Chooses which manager instance a bearer token may call (§10). A manager is an endpoint that launches agents. It
- * belongs either to a user or to the "host", meaning whoever runs the space.
+ * Chooses the one manager instance that a bearer token with the view `manager-caller` may call (§10).
+ *
+ * A candidate belongs to the caller's owner (`own`) or to whoever runs the space (`host`). In practice only the space's
+ * manager daemons qualify, because every manager that a user can register is a remote one, which is never selected.
  *
  * Invariants
  * 1. An instance is available if its three ledger rows agree: its gate is open, its registration (`spec`) has the
  *    revision and owner stored in the gate, and its status has the gate's epoch. Nothing checks that it responds.
- *    The space's own manager daemon has no gate per instance. It needs an active lifecycle and the status `ready`.
+ *    A manager daemon has no gate per instance, and instead needs an active lifecycle and the status `ready`.
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
@@ -65,7 +67,7 @@ async function readManager({ ledger, isReservedOwner }: ManagerDeps, instanceId:
     const isReady = status?.value.state === "ready" && (await readHead(ledger, daemon))?.value.state === "active";
     return isReady ? { instanceId, principal: daemon, epoch: status.value.epoch } : undefined;
   }
-  // `authorityFamily` marks a remote manager. It is never selected, because clients reach it through the space's own.
+  // `authorityFamily` marks a remote manager. Clients reach it only through the space's manager daemons.
   if (gate?.value.authorityFamily !== undefined) return undefined;
   const principal = parseDotForm(gate?.value.principal ?? "");
   if (gate === undefined || principal === undefined) return undefined;

@@ -1,5 +1,6 @@
 /**
- * Claims names and obtains identities for a remote manager, which is not trusted (§13.1).
+ * Claims names and obtains identities for a remote manager, which is not trusted (§13.1). A name row reserves a name
+ * for one agent and records the spawn that claimed it (`claimant`). A launch row assigns a spawn to one manager.
  *
  * Invariants
  * 1. A remote manager can read only its owner's agent names, and change only those that are free or its own.
@@ -84,6 +85,7 @@ async function assignedLaunch({ state, remote }: RelayContext, goal: SpawnGoal):
 const isFinished = async (context: RelayContext, goal: SpawnGoal): Promise<boolean> =>
   (await assignedLaunch(context, goal)) === null || context.state.hasResult(goal);
 
+/** Returns the agent's name row, if the caller holds that name for the agent with this secret. */
 async function findOwn(context: RelayContext, { actor, secretDigest }: Agent): Promise<HeldName | undefined> {
   const row = await nameRow(context, actor).read();
   const isOwn =
@@ -97,6 +99,7 @@ async function requireOwn(context: RelayContext, agent: Agent): Promise<HeldName
   throw notExecuted(ErrorCode.NotFound, `${agent.actor} is not one of this manager's agents`, "spawn it again");
 }
 
+/** A compare-and-set: returns false if the row is no longer `expected`. */
 async function writeName(context: RelayContext, { name, expected, next }: RelayArgs<"writeName">): Promise<boolean> {
   const { owner, instanceId } = context.remote;
   const row = nameRow(context, name);
@@ -123,7 +126,7 @@ async function isAllowedChange(context: RelayContext, held: HeldName | null, nex
     next.state !== "claimed" &&
     (held === null || held.state === "claimed" || held.lifecycleUid !== next.lifecycleUid)
   ) {
-    // Verify a newly claimed UID, because other managers use it to recognise the agent and its children.
+    // The row gets a new lifecycle UID. Verify it, because other managers recognise the agent and its children by it.
     const { uid } = await context.identities.resume({
       owner: next.owner,
       actor: next.name,

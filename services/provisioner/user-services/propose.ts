@@ -2,7 +2,7 @@
  * Accepts a proposal for a user-owned service, and lists it among its owner's approvals (§13.1).
  *
  * Invariants
- * 1. A proposal that is refused writes nothing. One that is accepted publishes and allows nothing until it is approved.
+ * 1. A refused proposal writes nothing. Until an accepted one is approved, nothing is published or allowed for it.
  * 2. Repeating a waiting or approved proposal returns it, so a restarted host needs no new approval.
  * 3. An endpoint and instance name have at most one waiting proposal.
  */

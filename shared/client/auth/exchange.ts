@@ -267,7 +267,7 @@ function unreachableError({ host }: URL, thrown: unknown, secrets: readonly (str
   });
 }
 
-/** Whether the error came from the exchange rather than the broker. */
+/** Whether the exchange was unreachable or refused with an error code. False for a 429 or a malformed response. */
 export function isExchangeError(error: CotalError): boolean {
   return error.details.some(({ kind }) => kind === UNREACHABLE_DETAIL || kind === REFUSED_DETAIL);
 }

@@ -48,7 +48,7 @@ const MAX_ATTEMPTS = 8;
 const readGate = ({ ledger }: Deps, endpoint: string, instanceId: string): Promise<Row<EndpointGateRow> | undefined> =>
   readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow);
 
-/** Freezes the gate for a new process, and shuts out the previous one. It issues nothing. */
+/** Freezes the gate for a new process, and revokes and disconnects the previous one. It issues no credential. */
 export async function stageInstance(deps: Deps, ref: AuthorityRef, { userKey }: Process): Promise<PendingRegistration> {
   const { value: authority } = await requireAuthority(deps, ref);
   const { family, endpoint, owner, instanceId } = authority;
@@ -60,12 +60,12 @@ export async function stageInstance(deps: Deps, ref: AuthorityRef, { userKey }: 
   }
   const request = { family, endpoint, owner, userKey };
   const pending = await retryOnConflict(MAX_ATTEMPTS, () => takeOver(calloutOnly(deps), request, instanceId));
-  // Record that the previous process is shut out. The key includes the epoch, so the row is valid for this takeover
-  // only.
+  // Tells `activateInstance` that the previous process is gone. The epoch in the key ties the row to this takeover.
   if (pending.epoch > 1) await recordStage(deps, authority, `${pending.opId}-${pending.epoch}`);
   return pending;
 }
 
+/** Writes the row that ties the operation `opId`, which derives from the process's key, to this instance. */
 async function recordStage(
   { ledger }: Deps,
   { endpoint, owner, instanceId }: AuthorityRow,
@@ -112,7 +112,7 @@ export async function activateInstance(
   );
 }
 
-/** Records or extends the current process's credential. Sign the result with `instanceSentinel`. */
+/** Records or extends the current process's credential. The caller signs the result with `instanceSentinel`. */
 export async function renewInstance(deps: Deps, ref: AuthorityRef, request: RenewRequest): Promise<InstanceLogin> {
   const {
     family,

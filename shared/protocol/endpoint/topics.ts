@@ -1,7 +1,7 @@
 /**
  * Builds and parses topics, the final tokens of a subject that say what an endpoint's event or fact is about (§13.2).
  * Most concern submissions (requests stored before they run), goals (runs of a long-running command) and checkpoints
- * (where a goal waits to be resumed).
+ * (durable pauses).
  *
  * Invariants
  * 1. A caller's topics include its owner, actor and UID. Subject permissions can therefore restrict reads, and ids from
@@ -36,7 +36,7 @@ export type FactTopic =
   | ({ readonly family: "wrk" } & Values<"pool" | CallerTokens | "id">)
   /** A submission that has no goal has taken effect. */
   | ({ readonly family: "eff" } & Values<CallerTokens | "id">)
-  /** A checkpoint was resumed, which can happen only once. */
+  /** A checkpoint's settlement: it was answered, expired or was cancelled. This happens only once. */
   | ({ readonly family: "cp" } & Values<"token">)
   | ({ readonly family: "receipt" } & Values<CallerTokens | "id" | "sourceSeq">);
 

@@ -1,6 +1,10 @@
 /**
  * The state machine of a Serving service: what each input (a stored command) changes. The one process that handles the
- * service's inputs commits the changes atomically. `records.ts` defines the records and terms.
+ * service's inputs commits the changes atomically. `records.ts` defines the records.
+ *
+ * A caller submits an operation, which then waits for a call to the service's endpoint (its application, or `target`).
+ * A reply, a timeout or a cancellation ends that wait. Principals and applications appear as numbers. An input is
+ * identified by its stream `position`, and an operation's `correlation` is the position of the input that admitted it.
  *
  * Invariants
  * 1. An operation is in `slots`, the calls that await a reply, exactly while it is pending. Its wait ends once.
@@ -31,9 +35,9 @@ export type Proposal = {
   readonly now: number;
   readonly get: <T>(key: Key<T>) => T | undefined;
   readonly put: <T>(key: Key<T>, value: T) => void;
-  /** One call to the service's endpoint (its `application`) for each pending operation. */
+  /** One call to the application for each pending operation. */
   readonly slots: Invocation[];
-  /** The calls that this commit cancels. The endpoint is notified of them afterwards. */
+  /** The calls that this commit cancels. The application is notified of them afterwards. */
   readonly cancelled: Invocation[];
 };
 
@@ -225,7 +229,7 @@ function changePolicy(proposal: Proposal, change: CommandOf<"policy">): Result {
   return undefined;
 }
 
-/** A different credential starts a new epoch. */
+/** A policy is one caller's key and permissions. A different credential starts a new epoch. */
 export function nextPolicy(current: Policy | undefined, change: CommandOf<"policy">): Policy {
   const { expectedRevision, command, read, activeLimit, credential } = change;
   const isSameCredential =
