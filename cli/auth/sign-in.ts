@@ -115,7 +115,7 @@ function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
   }
 }
 
-/** Throws unless the local exchange responds, even with 404 (no development issuer). Skips a remote exchange. */
+/** Throws unless the local exchange works. A 404 only means no development issuer. Skips a remote exchange. */
 export async function checkLocalExchange(location: LoginLocation): Promise<void> {
   if (exchangeUrl(readLogin(location)) !== undefined) return;
   const exchange = readLocalExchange(location);

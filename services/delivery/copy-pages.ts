@@ -1,7 +1,9 @@
 /**
- * The `durable-page` command: reads a member's copies in pages, and acknowledges them by moving its consumer forward.
- * `from` is the sequence at which the first page started. The cursors `after` and `handled` name the last copy of the
- * previous page and the last copy to acknowledge.
+ * The `durable-page` command, with which a member catches up on a backlog of copies faster than by pulling them. Pages
+ * are read from the stream, bypassing the member's consumer, so copies are acknowledged by resetting it past them.
+ *
+ * A request does both: it reads the page that follows the cursor `after`, and acknowledges up to the cursor `handled`.
+ * `from` is the sequence at which the first page started, and is the same in every request.
  *
  * Invariants
  * 1. The consumer moves only over copies that the member has handled: every copy before `from` must be acknowledged,

@@ -18,7 +18,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope): Promise<Opene
   const instance = await joinOpenSpace(scope);
   const { nc } = instance.front;
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
-  // Reads share the one connection, and there is no `disconnect`. Every command is refused unless it is a read.
+  // Reads use the same connection as other commands, and no caller is ever disconnected. Only reads are accepted.
   await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     ...readHandlers(createMediator(space, nc, openAcl), scope),

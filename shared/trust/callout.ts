@@ -6,13 +6,12 @@
  *
  * Invariants
  * 1. `readCalloutRequest` never throws: it returns a request or a `RequestFault`.
- * 2. If curve keys are configured, a request must be encrypted by the same server that signed it. Anyone can generate a
- *    server key, so that alone does not prove authenticity. What does is that only a server can publish a request in
- *    the auth account.
+ * 2. A request is trusted because only a server can publish one in the auth account. Its signature does not prove that,
+ *    since anyone can generate a server key. With curve keys, the server that signed it must also have encrypted it.
  * 3. Requests for another space's auth account are rejected.
- * 4. Responses are encrypted, and the curve key is as sensitive as a signing key. The broker does not rely on a
- *    response's signature: it checks only the encryption or, for a plain response, the account named in it. The other
- *    protections are that only the auth service can reach the reply subject, and the front account signs the user JWT.
+ * 4. The response to an encrypted request is encrypted too, and the broker does not check who signed it, so the curve
+ *    key is as sensitive as a signing key. Of a plain response, the broker checks only the account named in it. In both
+ *    cases, only the auth service can reach the reply subject, and the front account must have signed the user JWT.
  * 5. The broker ignores the `subs` and `payload` limits in a user JWT from a callout.
  * 6. A request contains the client's bearer token and must never be logged in full.
  */

@@ -2,7 +2,8 @@
  * The sentinel is a shared user JWT that clients present with their bearer token (§9).
  *
  * It belongs to the auth account, which triggers the auth callout. It denies everything, so it is harmless even without
- * the callout. It needs no seed and is not secret; one serves a whole space.
+ * the callout. It needs no seed and is not secret; one serves a whole space. A client that logs in with a key instead
+ * of a bearer token gets a sentinel of its own (`holder`).
  *
  * It sets no limits, because the broker would apply them while waiting for the callout and close the connection with a
  * subscription error.
@@ -26,7 +27,10 @@ export type SentinelRequest = {
   /** Any public user key. The broker does not ask for its seed. */
   readonly userKey: string;
   readonly nowSeconds: number;
-  /** For the sentinel of one endpoint instance, whose key the callout verifies (`instance-jwt.ts`). */
+  /**
+   * For one endpoint instance, side of an attach session or holder of a handle. The tags identify that client, and the
+   * callout verifies that it has the seed of `userKey`.
+   */
   readonly holder?: { readonly tags: readonly string[]; readonly expires: number };
 };
 

@@ -88,6 +88,10 @@ async function createInstance(
   return { instanceId, opId, epoch: value.processEpoch };
 }
 
+/**
+ * Freezes an existing instance's gate, revokes its credentials and returns the epoch to open it at. It calls itself
+ * after each change to the gate, so a first attempt and a retry both continue from the stored state.
+ */
 export async function takeOver(
   deps: ServingLedgerDeps,
   request: BeginRequest,

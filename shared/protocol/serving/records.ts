@@ -1,13 +1,17 @@
 /**
- * The layout of every record in SV1, the binary encoding of Serving. The order of fields, variants and enum values is
- * the wire order. Principals, services and applications appear as the numbers under which their names are registered.
- * Times are epoch milliseconds.
+ * The layout of every record in SV1, the binary encoding of Serving (`codec.ts`). The letter given to `c.record` is the
+ * record's type tag. The order of fields, variants and enum values is the wire order. Times are epoch milliseconds, and
+ * byte fields are hex strings in memory.
  *
- * An input is a command stored in the space's serving stream, and is identified by its position there. A service's
- * processor is the one process that handles its inputs and commits the resulting records. Its application is the
- * endpoint that runs operations, and its observer is the loop that reports passed deadlines as inputs. A commitment is
- * the SHA-256 digest of a command. In records, `target` is an application, and `codec` is the number with which a
- * binding names the payload's format. Byte fields are hex strings in memory.
+ * A caller signs a `Send`, which the gateway stores in the space's serving stream as an "input". The service's
+ * processor handles inputs in order, calls the "application" (the endpoint that runs operations) and commits an
+ * `Active` record. Replies are inputs too, as are the passed deadlines that the "observer" loop reports.
+ *
+ * Fields that recur
+ * - `input`, `correlation`, `resolution`: an input, identified by its position in the stream.
+ * - `principal`, `service`, `application`: the number under which that name is registered. `target` is an application.
+ * - `codec`: the number with which a binding names the payload's format.
+ * - `commitment`: the SHA-256 digest of a command.
  */
 import { hash } from "node:crypto";
 import * as c from "./codec.ts";
@@ -16,7 +20,7 @@ const { u8, u16, u64, bool } = c;
 
 /** The only supported route profile, and the prefix of its routes. */
 export const ROUTE_PROFILE = "/serving/v1";
-/** The version of these layouts, which a read proof must name. */
+/** The version of these layouts. A read is refused if its `Proof` names another. */
 export const DEFINITION = 1;
 export const MAX_PAYLOAD_BYTES = 64;
 /** The most operations that a service can have pending. */
@@ -75,7 +79,7 @@ const submitFields = { codec: u16, revision: u64, deadline: u64, payload };
 export const Submit = c.record("s", c.struct(submitFields));
 export type Submit = c.ValueOf<typeof Submit>;
 
-/** An operation's wait for its reply. `correlation` is the input that admitted it. */
+/** Identifies the pending operation that a call, reply or timeout is for. `correlation` is its `submit` input. */
 const waitFields = { principal: u64, operation: u64, correlation: u64 };
 
 const COMMANDS = {
@@ -131,7 +135,7 @@ export const Active = c.record(
     inputs: u64,
     /** No operation has a higher ID. IDs usually increase, so this saves most checks for a duplicate. */
     highestOperation: u64,
-    /** One call to the application for each pending operation. */
+    /** One slot for each pending operation, with the call to make to the application. */
     slots: c.list(Invocation, MAX_ACTIVE),
     /** The calls that this commit cancelled. */
     cancelled: c.list(Invocation, MAX_COMMIT_INPUTS),
