@@ -102,8 +102,9 @@ export function consumeBootstrapFile(file: string, data: string): EnvironmentLog
 }
 
 /**
- * Assigns a hosting platform its control manager, which runs no agents, if it has none. `predecessor` is the instance
- * that it replaces. The token exchange has no route for this, so requests go over NATS with the operator's credential.
+ * Gets the instance id assigned to a hosting platform's control manager, which runs no agents, and returns the function
+ * that registers under it. `predecessor` is the instance that it replaces. The token exchange has no route for this, so
+ * requests go over NATS with the operator's credential.
  */
 export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A process is signalled only if its PID, start time and boot ID all match.
- * 2. A zombie counts as exited.
+ * 2. On Linux, a zombie counts as exited.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";

@@ -1,5 +1,6 @@
 /**
- * Authenticates the registration of each family of manager, and runs its step (§13.6).
+ * Registers managers that run outside the deployment (§13.6). Each request is one step: `prepare` shuts out the
+ * previous process, `activate` opens the instance's gate and issues a credential, and `renew` extends it.
  *
  * Invariant: the caller's credentials alone determine the family (a person's remote manager, an environment's manager
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
@@ -56,7 +57,7 @@ function platformRef({ platformOwner: owner }: RegistrationDeps, revision: numbe
   return { family, owner, instanceId: authorityInstanceId(family, owner, String(revision)) };
 }
 
-/** Returns the current assignment. If the last one is revoked, creates the next. */
+/** Returns the instance ID under which a control manager may register. If the last is revoked, assigns a new one. */
 export async function assignPlatform(deps: RegistrationDeps, predecessor: string | undefined): Promise<Assignment> {
   for (let assignmentRevision = 1; ; assignmentRevision += 1) {
     const ref = platformRef(deps, assignmentRevision);

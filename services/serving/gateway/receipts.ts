@@ -39,10 +39,12 @@ export async function readProgress(
   input: number,
   id: number,
 ): Promise<Progress> {
-  // The cursor is the last input handled. Read it first: until it reaches `input`, a missing rejection proves nothing.
+  // `active` is the processor's latest commit, and its cursor is the position of the last request or other input that
+  // it handled. Read it first: until the cursor reaches `input`, a missing rejection proves nothing.
   const active = await store.read(service, servingKey.active);
   if (active === undefined || active.value.cursor < input) return {};
   const read = async <T>(key: Key<T>): Promise<Stored<T> | undefined> => {
+    // Pending operations and the newest outcomes and rejections are in the commit. Older ones have their own keys.
     const value = recordIn(active.value, key);
     return value === undefined ? store.read(service, key) : { value, revision: active.revision };
   };

@@ -1,5 +1,5 @@
 /**
- * All durable writes go through this module: create, compare-and-set and append.
+ * Durable writes of single messages: create, compare-and-set and append. For atomic batches, see `batch.ts`.
  *
  * Invariants
  * 1. Create and compare-and-set always send an expected sequence, so nothing is overwritten blindly.

@@ -45,7 +45,10 @@ export type Checkpoints = {
   readonly extend: (token: string, deadline: number) => Promise<Checkpoint>;
   /** Returns the final state, which is not `cancelled` if it was already settled. */
   readonly cancel: (token: string) => Promise<Checkpoint>;
-  /** Answers on behalf of `by`, the caller of one of this endpoint's commands. A second answer is a `conflict`. */
+  /**
+   * Answers on behalf of `by`, the caller of one of this endpoint's commands. For a custom endpoint, `by` must be the
+   * checkpoint's `holder`. A second answer is a `conflict`.
+   */
   readonly resume: (token: string, response: CheckpointResponse & { readonly by: Caller }) => Promise<Checkpoint>;
   /** Rejects this process's waits with `cancelled`. The checkpoints remain. */
   readonly close: () => void;

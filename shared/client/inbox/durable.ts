@@ -120,8 +120,8 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     });
 
   /**
-   * Handles one pulled message. If it is discarded, as when it was already handled, may return how many more are
-   * waiting, so that pulling slows.
+   * Handles one pulled message. If it is a duplicate of a handled message, or a copy that `copies` discards, returns
+   * the number of messages still waiting, which makes the pull loop slow down. Otherwise returns `undefined`.
    */
   const receive = (message: Msg): number | undefined => {
     const reply = message.reply === undefined ? undefined : shortAckSubject(message.reply);

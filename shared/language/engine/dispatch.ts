@@ -1,4 +1,7 @@
-/** Passes one attempt of an effect to the host: records it as pending, then performs or cancels it. */
+/**
+ * Passes one attempt of an effect to the host: records it in the journal as pending, then performs or cancels it.
+ * A step belongs to a branch (one sequential thread of the program), and a branch to a walk (the current execution).
+ */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { truncate } from "../diagnostics.ts";
 import { Halt } from "../runtime/meter.ts";
@@ -94,6 +97,7 @@ async function perform({ branch, key }: Step, request: EffectRequest): Promise<E
 /** Stops an effect at the host. Returns its outcome if it had already ended, so that it can still win a race. */
 export async function cancel(step: Step, request: EffectRequest): Promise<Completion | undefined> {
   const { walk } = step.branch;
+  // A sleep that is due by the step's logical time counts as finished, whatever the host returns.
   const overdue = request.kind === "sleep" && request.startedAt + request.input.duration <= step.now();
   await walk.appended;
   const outcome = await walk.callHost(step.key, () => walk.host.cancel(request));
