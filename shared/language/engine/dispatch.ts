@@ -97,7 +97,7 @@ async function perform({ branch, key }: Step, request: EffectRequest): Promise<E
 /** Stops an effect at the host. Returns its outcome if it had already ended, so that it can still win a race. */
 export async function cancel(step: Step, request: EffectRequest): Promise<Completion | undefined> {
   const { walk } = step.branch;
-  // A sleep that is due by the step's logical time counts as finished, whatever the host returns.
+  // A sleep whose time is already up counts as finished, whatever the host returns.
   const overdue = request.kind === "sleep" && request.startedAt + request.input.duration <= step.now();
   await walk.appended;
   const outcome = await walk.callHost(step.key, () => walk.host.cancel(request));
