@@ -68,7 +68,10 @@ export async function planMigration(
   return { errors, orphans, consumedThrough };
 }
 
-/** Returns the code with which an orphan blocks the migration, if any. `carried`: its notices were all delivered. */
+/**
+ * Returns the code with which an orphan blocks the migration, if any. `carried` is true for a `notify` step whose
+ * notices have all been delivered.
+ */
 function orphanError({ kind, state, status, result }: JournalEntry, carried: boolean): Code | undefined {
   const mayHaveHappened = state === "pending" || status === "ok";
   switch (kind) {
@@ -85,7 +88,11 @@ function orphanError({ kind, state, status, result }: JournalEntry, carried: boo
   }
 }
 
-/** Returns the parent's journal as it was just before a step began. Effects that were in progress then start again. */
+/**
+ * Builds a fork's journal from the parent's entries before `stepKey` began. Steps that were in progress then, other
+ * than scopes, are left out, so that the fork starts them again. An agent spawned earlier is reused (`adopted`) if its
+ * spawn has `onFork: "adopt"`, and is otherwise spawned again.
+ */
 export async function planFork(program: Program, parent: RunState, stepKey: string, runId: string): Promise<ForkPlan> {
   const error = (code: Code, step: string): LanguageError => new LanguageError(diagnose(program, { code, step }));
   const cut = parent.journal.findIndex((entry) => keyOf(entry) === stepKey);
@@ -99,6 +106,7 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   const restarted = new Set<string>();
   for (const [key, entry] of foldJournal(prefix)) {
     if (entry.state === "pending" && !SCOPE_KINDS.has(entry.kind)) {
+      // A fork cannot start while a conclave is open, or inside a step that would itself start again (`waitUntil`).
       if (entry.kind === "conclave" || withAncestors(stepKey).includes(key)) throw error("L5020", key);
       restarted.add(key);
     }
@@ -106,6 +114,7 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
     const handle = entry.kind === "spawn" && entry.status === "ok" ? (entry.result as AgentHandle) : undefined;
     const input = reached.get(key)?.input;
     const adopt = isObject(input) && input["onFork"] === "adopt";
+    // An agent that has a worktree must be adopted, because a fork cannot recreate the worktree.
     if (handle && adopt) adopted.push(handle);
     else if (handle?.worktree !== undefined) throw error("L5019", key);
     journal.push({ ...(handle && !adopt ? toRespawn(entry) : entry), run: runId });

@@ -4,7 +4,7 @@ import type { Me } from "../data/api.ts";
 const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 const DATE = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric", hour: "numeric", minute: "2-digit" });
 
-/** A sender chooses a message's time, so it may be out of range. */
+/** Formats a time, with its date unless that is today. Senders choose message times, so `at` may be out of range. */
 export function clock(at: number): string {
   const date = new Date(at);
   if (Number.isNaN(date.getTime())) return "unknown time";

@@ -80,8 +80,9 @@ type Snapshot = {
   readonly stored: StoredRequest | undefined;
   readonly found: FoundRow | undefined;
   /**
-   * A stream can lose a request, for example in a power cut, and reuse its sequence. The lost request's row is then
-   * ignored, except for its last notice number, given here. New notices continue from that number to get unique IDs.
+   * Set if the row belongs to a request that the stream lost, for example in a power cut, and whose sequence has been
+   * reused. `found` then has no `row`, only the KV revision for overwriting it. This is the old row's last notice
+   * number (`rev`), from which new notices continue so that their IDs stay unique.
    */
   readonly lostRev?: number;
 };

@@ -78,8 +78,9 @@ export type Channels = {
 };
 
 /**
- * How many live posts arrive between updates of `position`, the sequence from which a channel replays on reconnect.
- * That replay repeats the posts received since, so this must stay well below the size of the deduplication set.
+ * A channel's `position` is the stream sequence up to which its posts have reached the inbox. It is updated once per
+ * this many live posts. A replay on reconnect starts after `position` and so repeats the posts received since. This
+ * number must therefore stay well below the size of the deduplication set.
  */
 const CHECKPOINT_EVERY = 2000;
 /** Replay pauses at this many unread history items. */
@@ -141,7 +142,10 @@ export function createChannels(options: ChannelsOptions): Channels {
     state.sinceCheckpoint = 0;
   };
 
-  /** Live posts carry no sequence, so poll the frontier. `position` lags one poll, as posts may still be in transit. */
+  /**
+   * Live posts carry no sequence, so this reads the frontier instead. Posts before the frontier may still be in
+   * transit, so the value is saved as `checkpoint` and becomes `position` only on the next call.
+   */
   const advancePosition = async (state: ChannelState): Promise<void> => {
     state.sinceCheckpoint = 0;
     if (state.position === undefined || state.isFrozen) return;
@@ -208,7 +212,10 @@ export function createChannels(options: ChannelsOptions): Channels {
     return count;
   };
 
-  /** Replays history into the inbox, after any earlier replay. Each retry calls `rangeOf` again. */
+  /**
+   * Replays history into the inbox, after any earlier replay, then delivers the buffered live posts. Resolves after the
+   * first attempt. If that fails, retries run in the background, and each calls `rangeOf` again.
+   */
   const catchUp = (
     state: ChannelState,
     rangeOf: () => Promise<HistoryRange | undefined>,
@@ -286,7 +293,8 @@ export function createChannels(options: ChannelsOptions): Channels {
     let knownSettings: Settings | CotalError | undefined = settings;
     const replayed = catchUp(state, async () => {
       if (knownSettings instanceof CotalError) {
-        // The join could not read the settings. Fail this attempt to report that; the retry reads them again below.
+        // The join could not read the settings. Throw, so that `catchUp` reports the error and retries this callback.
+        // The retry finds `knownSettings` undefined and reads them again.
         const failed = knownSettings;
         knownSettings = undefined;
         throw failed;
@@ -324,7 +332,7 @@ export function createChannels(options: ChannelsOptions): Channels {
     down: () => {
       disconnectedAt = options.now();
       for (const state of states.values()) {
-        // A member's missed posts arrive later as copies, so stop advancing `position`.
+        // A member's missed posts arrive later as copies. `position` must not pass them, so it stops advancing.
         state.isFrozen ||= state.isMember;
         // Buffer live messages after the reconnect until the missed ones have been replayed.
         if (needsReplay(state)) state.buffered ??= [];

@@ -7,10 +7,12 @@ import { type Validators, createValidators } from "../../protocol/contract/valid
 import { permissiveSchema, standardSchema } from "./publish.ts";
 
 /**
- * Zod's standard JSON Schema can reject values that the Zod schema accepts, as with `z.coerce`. The provisioner
- * validates a `journal` command's input (`isSubmitted`) with the published schema alone, so that input is published in
- * a permissive form. Every other schema keeps its standard form. If the two forms differ, the schema is listed as
- * approximate, and callers do not validate against it.
+ * Publishes each Zod schema as JSON Schema, in one of two forms. The standard form can reject values that the Zod
+ * schema accepts, as with `z.coerce`. The permissive form accepts them all.
+ * - A `journal` command's input (`isSubmitted`) gets the permissive form, because the provisioner validates it with the
+ *   published schema alone.
+ * - Every other schema gets the standard form. If that differs from its permissive form, it is listed in
+ *   `approximateSchemas`, and callers do not validate against it.
  */
 export function compileUserContract(
   clusters: readonly ClusterDeclaration[],
