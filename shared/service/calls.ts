@@ -22,9 +22,9 @@ export function daemonCalls(
 export type OneShotCall = (endpoint: string, command: string, args: object, deadlineMs: number) => Promise<unknown>;
 
 /**
- * Makes each call over a new connection that may only call the daemon that writes the ledger. A starting service uses
- * this to have its user keys recorded, including the key that this connection uses (§13.1). The `registrar` profile
- * is for asking the auth service, and `daemon-entrant` is for a starting daemon's own keys.
+ * Makes calls to the daemon that writes the ledger, each over a new connection that may call nothing else. A starting
+ * daemon uses this to have its user keys recorded, including the key of this connection (§13.1). The provisioner
+ * connects as `registrar`, to call the auth service. Any other caller connects as `daemon-entrant`.
  */
 export function oneShotCalls(
   scope: SpaceScope,

@@ -99,7 +99,8 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
     request.signer,
   );
   const { scope } = request;
-  // Only an agent's scope has `serves`. A smaller JWT cannot contain an oversized grant, so most logins skip this.
+  // The grant limit applies to agents, the only scope with `serves`. A JWT is longer than the grant that it contains,
+  // so most logins can skip measuring the grant.
   if (jwt.length > MAX_GRANT_BYTES && "serves" in scope) checkGrantSize(scope);
   checkJwtSize(jwt, permissions);
   return { jwt, permissions };

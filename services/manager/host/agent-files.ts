@@ -53,7 +53,7 @@ const AgentRecord = z.object({
   restarts: z.number(),
   /** `launch` is the value of `launches` at the time of the crash. */
   crashes: z.array(z.object({ launch: z.number(), at: z.number() })),
-  /** The turns that count against the persona's limit, `permits.turns`. */
+  /** The turns that count against the spawn's limit, `goal.args.permits.turns`. */
   turnIds: z.array(z.string()),
   /** Checkpoint tokens of permission requests that may still be open. */
   approvals: z.array(z.string()),

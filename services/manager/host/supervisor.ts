@@ -79,8 +79,8 @@ async function run(agent: Agent): Promise<void> {
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
   await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
-  // At most one of these changes applies to the name's row:
-  // `launching` on the first start, or `relaunching` after the manager was shut down.
+  // The `advance` functions record progress in the rows of the agent's name and spawn, and skip invalid transitions.
+  // So the name becomes `launching` only on the first start, and `relaunching` only after the manager was shut down.
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
     phase: "launching",

@@ -3,13 +3,14 @@
  * the position in the input log and, for each pending operation, a slot that describes its call to the application.
  *
  * An atomic batch costs the broker many times more than one message, so most commits are one message: the `Active`
- * record, with the changed operations and rejections inside it. Those that are final are then copied to their own keys.
+ * record, with the changed records inside it. Pending operations are stored only there. Ended operations and rejections
+ * (`Active.final`) are copied to their own keys after the commit.
  *
  * Invariants
  * 1. `Active` is written by compare-and-set, so a processor that missed another's commit cannot commit. For the same
  *    reason, a processor's cached records are correct whenever its commit succeeds.
- * 2. A record leaves `Active` only after it is stored under its key. Copies are creates, so a late one is harmless.
- * 3. Administrative commands replace records, which a create cannot do. Their commits are atomic batches.
+ * 2. A record leaves `Active` only after it is copied to its key. Copying never overwrites, so a late copy is harmless.
+ * 3. Administrative commands must overwrite records, so their commits are atomic batches instead.
  * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
  */
 import { LRUCache } from "lru-cache";
@@ -83,8 +84,8 @@ export class ServiceState {
     const next = nextActive(this.active, inputs, proposal, writes);
     this.#active = await (inputs.some(isAdministrative) ? this.#writeBatch(next) : this.#writeMessage(next));
 
-    // Requests wait for an operation to end, so inputs that only admitted a pending operation are not announced.
-    // A slot's `correlation` is the position of the input that admitted its operation.
+    // Wake the gateways' waiting requests. They wait for an operation to end, so skip each input that only admitted a
+    // pending operation. The position of such an input is the `correlation` of that operation's slot.
     const others = inputs.filter(({ position }) => !next.slots.some(({ correlation }) => correlation === position));
     const affected = [...others.flatMap((input) => operationKeyOf(input) ?? []), ...overdue.map(keyOfSlot)];
     const operations = affected.map(({ hex }) => ({ key: hex, record: writes.get(hex) }));

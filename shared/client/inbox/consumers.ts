@@ -110,8 +110,8 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
         if (rail === "dm") return notices.verify(item, enqueue);
         if (!isRoleQueue) return enqueue(item);
         if (taker === undefined) {
-          // An open space needs no take. The "gate", a check that the mailbox runs before it shows a request, only
-          // skips those that `pauseRole` has since NAKed.
+          // The mailbox runs this check just before the application gets the request. An open space needs no take, so
+          // it only discards a request that `pauseRole` has NAKed in the meantime.
           const isGone = (): boolean => hold.settled();
           return mailbox.pushGated({ isGone, open: async () => (isGone() ? "gone" : "show") }, item);
         }

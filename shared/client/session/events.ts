@@ -3,8 +3,9 @@
  *
  * Invariants
  * 1. Lost, rejected and delayed messages are always reported through events and counters.
- * 2. Events contain no payloads or secrets. A `rejected` event names no sender, because the subject may be forged: a
- *    third party can fetch a stored message with that subject as the reply-to (rejected as `stored-copy`).
+ * 2. Events contain no payloads or secrets. A `rejected` event names no sender, because the sender in the subject may
+ *    be forged: a third party can make the broker publish a stored message on any subject, by fetching it with that
+ *    subject as the reply-to. Such a message is rejected as `stored-copy`.
  * 3. Events are limited under load: drops are aggregated and rejections are rate-limited. Counters stay exact.
  * 4. Exceptions from a listener are ignored. A slow event iterator loses its oldest events.
  */

@@ -1,7 +1,4 @@
-/**
- * Liveness probes ask whether a service (a "plane") is running (§6.1). Its state is `bound` if it is serving, `unbound`
- * if it is not, and `stale` if the instance that answered has lost its lease to another.
- */
+/** Liveness probes ask whether a service (a "plane") is running (§6.1). */
 import { z } from "zod";
 import { parseJson } from "../base/json.ts";
 import { Plane } from "../base/subjects.ts";
