@@ -155,7 +155,7 @@ async function runWriter(
     } catch (thrown) {
       onEvent({ type: "failed", group: n, error: toCotalError(thrown) });
       // A conflict means that another writer claimed the marker. Stop if a renewal shows that the lease is lost too.
-      // If the renewal cannot reach the broker, assume that the lease is still held. `renew(true)` marks it as ready.
+      // If the renewal cannot reach the broker, assume that it is still held. `renew`'s argument is the `ready` flag.
       if (isCode(thrown, ErrorCode.Conflict) && !(await lease.renew(true).catch(() => true))) return;
       retries = performance.now() - startedAt > BACKOFF.capMs ? 0 : retries + 1;
       await pause(backoffDelay(BACKOFF, retries), signal);

@@ -1,7 +1,7 @@
 /**
  * Serves the sessions of viewers who attach to this manager's agents. The manager signs a single-use session grant
- * (`grants.ts`) and redeems it at the auth service for two sentinels. With these, the viewer and the manager each open
- * a connection for that session alone.
+ * (`grants.ts`) and redeems it at the auth service for two sentinels: JWTs that tell the callout which credential to
+ * check. With its sentinel and its own nkey, each side (viewer and manager) opens a connection for that session alone.
  */
 import type { ConnectOptions, Connection } from "../../../shared/broker/connection/connect.ts";
 import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
@@ -20,7 +20,7 @@ const EXPIRY_MARGIN_MS = 10_000;
 
 type Connect = (login: Omit<ConnectOptions, "servers">) => Promise<Connection>;
 
-/** `closed` waits for the sessions to end, which they do when the space closes. */
+/** Returns the `attach` operation, and `closed`, which waits for its sessions to end, as they do at shutdown. */
 export function attachOperation(
   connect: Connect,
   agents: HostedAgents,

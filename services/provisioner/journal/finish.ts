@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. The first result wins. A later attempt returns that result and completes any writes that should have followed.
- * 2. A goal's status row exists before its result, so creating the row proves that the goal has not finished.
+ * 2. A result is stored only for a goal that already has a status row. So if creating that row succeeds (`start` in
+ *    `executors.ts`), the goal cannot have finished.
  */
 import { isConflict } from "../../../shared/broker/errors.ts";
 import { type StoredStatus, createFact, readStatusRow, writeStatusRow } from "../../../shared/broker/journal/facts.ts";

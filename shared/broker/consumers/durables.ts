@@ -1,5 +1,5 @@
 /**
- * Configuration of every durable consumer (§8).
+ * Configuration of durable consumers (§8). Those for journal commands and pools are in `../journal/consumers.ts`.
  *
  * Invariants
  * 1. All are pull consumers with explicit acks and unlimited redelivery, so no message is abandoned.

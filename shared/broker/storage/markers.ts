@@ -5,8 +5,8 @@
  * Invariants
  * 1. Group 0's marker gives the number of groups in use. That group always exists, and a change of number rewrites all
  *    markers in one batch. The space setting is only the number that the operator wants.
- * 2. Older versions did not record the number, so their markers are counted instead. With no markers the setting
- *    applies, and group 0's marker is written first.
+ * 2. A new space has no markers, so the setting applies. The other groups wait for group 0 to write its marker first.
+ * 3. Markers from older versions lack the number, so it is found by counting them.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../protocol/base/errors.ts";
@@ -81,8 +81,8 @@ export function isRegroupFinished(markers: readonly StoredMarker[], desiredCount
 }
 
 /**
- * Whether a change to `desiredCount` groups needs to be started or finished. False until every group has a marker that
- * records the count, because that group's fan-out writer may be about to write one.
+ * Whether a change to `desiredCount` groups needs to be started or finished. False while any group lacks a marker that
+ * records the count, because its fan-out writer may be about to write one with the current count.
  */
 export function isRegroupDue(markers: readonly StoredMarker[], desiredCount: number): boolean {
   if (!markers.every(({ row }) => row?.of !== undefined)) return false;

@@ -1,6 +1,6 @@
 /**
- * Rows for endpoint sessions: two-way message streams between a caller (`holder`) and an instance (`serving`) (§13.6).
- * They are unrelated to chat or SDK sessions.
+ * Rows for attach sessions (§13.6): two-way message streams between a caller (`holder`) and an endpoint instance
+ * (`serving`). They are unrelated to chat or SDK sessions.
  *
  * The schema is strict: an unknown field means corruption. Only an `active` session grants access.
  */
@@ -23,14 +23,14 @@ export const SessionRow = z.strictObject({
   state: z.enum(["issuing", "active", "closed", "expired", "superseded", "retired"]),
   /** Unix seconds. */
   exp: count,
-  /** The signature of the document that authorised the session. */
+  /** The signature of the `SessionGrant` that opened the session. */
   grantSig: z.string().min(1).max(512),
 });
 export type SessionRow = z.infer<typeof SessionRow>;
 
 export const sessionKey = (sessionId: string): string => `session.${sessionId}`;
 
-/** The permit that a caller shows the token exchange to use a session. `sig` must equal the row's `grantSig`. */
+/** The fields of a `SessionGrant` that the token exchange checks. `sig` must equal the row's `grantSig`. */
 export const PresentedGrant = z.looseObject({
   endpoint: z.string().refine(isEndpointName),
   sessionId: z.string().regex(ID_TOKEN),
