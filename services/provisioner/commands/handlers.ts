@@ -46,7 +46,7 @@ export function provisionerHandlers(context: SpaceContext, instanceId: string): 
   return handlersOf(PROVISIONER_CLUSTER, handlers);
 }
 
-/** Concurrent callers share one run. `check` reads the whole space, and any observer can request it. */
+/** Concurrent callers share one run. `check` reads the whole space, and even a `probe` credential can request it. */
 function singleFlight<T>(run: () => Promise<T>): () => Promise<T> {
   let running: Promise<T> | undefined;
   return () =>
