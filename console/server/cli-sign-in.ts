@@ -1,4 +1,7 @@
-/** The routes through which `cotal console` signs its user in. The login lasts while that command keeps polling. */
+/**
+ * The routes through which `cotal console` signs its user in. The server has no credential of its own, so it asks that
+ * command for new bearer tokens and operator reports. The login lasts while the command polls for these requests.
+ */
 import type { FastifyInstance } from "fastify";
 import {
   Answer,

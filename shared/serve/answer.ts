@@ -2,8 +2,9 @@
  * Validates one request, runs its handler and builds the reply (§13.3).
  *
  * Invariants
- * 1. Checks run in the specified order: the envelope's version and shape, those in `checkRequest`, whether the target
- *    is current, the arguments, then the endpoint's `guard` hook. The handler runs only if all pass.
+ * 1. Checks run in this order: the envelope's version and shape, those in `checkRequest`, the concurrency limit, a
+ *    presented handle, whether the target is current, the arguments, then the endpoint's `guard` hook. The handler runs
+ *    only if all pass.
  * 2. An error's outcome is `not-executed` before the handler and `executed` after it. An error from the handler keeps
  *    the outcome that the handler gave it.
  * 3. Input and output are each validated once, with the Zod schema behind the published JSON Schema.

@@ -2,8 +2,8 @@
  * Determines a message's delivery state for one recipient, from its stored copy and the consumer's position.
  *
  * Invariants
- * 1. The caller reads fan-out's progress; we then read the consumer, and the message last. The ack floor advances when
- *    a message is acknowledged or removed by a stream limit. Finding the message still stored rules out removal.
+ * 1. Reads happen in this order: fan-out's progress (by the caller), the consumer, the message. The consumer's ack
+ *    floor also passes messages that a stream limit removed, so it proves an ack only if the message is still stored.
  * 2. If the consumer's counters are ambiguous, the state is `unsettled` or `unknown`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -24,9 +24,11 @@ import {
 import { isLater } from "../../../shared/broker/storage/rollback.ts";
 
 /**
- * `ended` means that the inbox is gone. Without a copy, a post is `copying` until fan-out passes it, then `gone`.
- * `skipped` has the UIDs of the members that handled the post before it was copied. `why` says whether the recipient
- * gets the post as a member or through a mention.
+ * Returns a post's state for one recipient. It is `ended` if the recipient's inbox no longer exists. If there is no
+ * copy, it is `copying` until fan-out has processed the post, and `gone` after that.
+ *
+ * `post.skipped` has the UIDs of the members that got no copy because they had already handled the post. `why` says
+ * whether the recipient gets the post as a member or through a mention.
  */
 export async function postRecipientStatus(
   deps: DeliveryStatusDeps,

@@ -2,8 +2,9 @@
  * Limits how many inputs (commands, replies and timeouts) a service stores, and how many can wait for its processor.
  * Inputs are never deleted, so the last part of the storage is reserved for callers that have used little of it.
  *
- * Counting needs two reads, so it is skipped while the stream has grown too little to reach a limit. Requests that are
- * in progress together can exceed a limit by their number.
+ * Counting needs two reads, so most requests skip it. Each input takes one position (sequence) in the stream that all
+ * services share, so a service with room for N more inputs cannot reach a limit until the stream has grown by N.
+ * Concurrent requests can each pass the check, and so exceed a limit by their number.
  */
 import { LRUCache } from "lru-cache";
 import { directCount, directPage } from "../../../shared/broker/storage/pages.ts";
@@ -39,13 +40,14 @@ export function createQuotas(store: ServingStore, { maxInputs, maxBacklog }: Quo
   const cancels = new LRUCache<number, number>({ max: MAX_TRACKED_OPERATIONS });
   const unreserved = maxInputs - Math.floor(maxInputs * RESERVE);
   const isWithinShare = shareChecker(store, Math.ceil(maxInputs * CALLER_SHARE));
-  /** The position of the last input that this gateway stored. `Infinity` forces a count until there is one. */
+  /** Estimates the stream's end by the last input that this gateway stored. Until then, `Infinity` forces a count. */
   let newest = Infinity;
 
   const count = async (service: number): Promise<Usage> => {
     // `cursor` is the position of the last input that the processor handled, and `inputs` is how many it has handled.
     const { cursor, inputs } = (await store.read(service, servingKey.active))?.value ?? NO_ACTIVITY;
     safeBefore.set(service, cursor + Math.min(maxBacklog, unreserved - inputs));
+    // If `newest` is behind the cursor, it is an outdated estimate, so the backlog must be read.
     if (newest >= cursor && isSafe(service)) return undefined;
     const page = { filter: store.subjects.inputs(service), fromSeq: cursor + 1, batch: maxBacklog };
     const backlog = (await directPage(store.nc, store.stream, page)).messages.length;

@@ -41,8 +41,8 @@ async function probe(target: ProbeTarget, name: string): Promise<"answered" | "d
     await nc.close();
     return "answered";
   } catch (thrown) {
-    // A clean close without an error rejects with `undefined`.
     if (thrown instanceof AuthorizationError) return "answered";
+    // If the server closes the socket without an error, `thrown` is `undefined`, which also counts as dropped.
     return thrown instanceof TimeoutError ? "silent" : "dropped";
   }
 }

@@ -87,6 +87,7 @@ type HeldMessage = {
   /** Where to send acks: one subject per stream sequence. There are several only if the message was stored twice. */
   readonly replies: Reply[];
   deliveries: number;
+  /** The application's inbox item, set by `trackDeliveries`. */
   shown: DeliveryCount | undefined;
   newest: HeldCopy;
   /** True for a role request that has not been claimed yet, and so is not renewed automatically. */
@@ -173,6 +174,7 @@ export function createHolds(options: HoldsOptions): Holds {
     options.onSettled(held.identity, false);
   };
   const isAlive = (held: HeldMessage): boolean => options.now() - held.renewedAt < options.ackWaitMs * SAFE_FRACTION;
+  /** For an unclaimed role request (invariant 4). Other messages stay tracked, with `lapsed` set (invariant 2). */
   const lapse = (held: HeldMessage): void => {
     drop(held);
     options.onLapsed(held.label);

@@ -23,7 +23,10 @@ export type Signature = {
   readonly params: readonly (readonly [string, Field])[];
   /** The fields of the record that follows the parameters. */
   readonly options: ReadonlyMap<string, Field>;
-  /** The inputs that must not change between a run and its replay, sorted. */
+  /**
+   * The inputs that must not change between a run and its replay, sorted (see `hashInput` in `../engine/step.ts`).
+   * `kind` and `name` are those of the step itself, and `model` and `variant` come from a persona.
+   */
   readonly hashed: readonly string[];
 };
 

@@ -1,9 +1,11 @@
 /**
- * One turn: prompts the agent with its inputs, and settles them according to how it ends.
+ * One turn: prompts the agent with its inputs (queued messages or a workflow turn). Depending on how the turn ends, the
+ * inputs are then finished, left in the queue for a retry, or given up ("set aside").
  *
  * Invariants
- * 1. A turn counts as failed from its start until it ends otherwise, so that a crash counts too.
- * 2. A request is acknowledged only after the broker has stored its answer, or the notice that there will be none.
+ * 1. The inputs' failure counts are set before the prompt and cleared on success, so that a crash counts as a failure.
+ * 2. A request is acknowledged only after the broker has stored its answer or the notice that there will be none, or
+ *    after sending that has failed permanently.
  */
 import { pause } from "../../../../shared/async/wait.ts";
 import type { Session } from "../../../../shared/client/session/types.ts";
@@ -72,7 +74,8 @@ export class Turn {
   /** Returns the error if the inputs are to be tried again. */
   async run(): Promise<TurnError | undefined> {
     const { queue, stopping } = this.#context;
-    // With several inputs, any could cause a failure. Recording 0 counts against none, but has each retried alone.
+    // If a turn with several inputs fails, the cause is unknown, so each gets a count of 0. The queue retries every
+    // input that has a count, even 0, in a turn of its own.
     const failures = this.inputs.length === 1 ? (this.#earlierFailures ?? 0) + 1 : 0;
     if (failures > MAX_FAILURES) return this.setAside("failed", `its turn failed or crashed ${MAX_FAILURES} times`);
     for (const input of this.inputs) queue.setFailures(input, failures);
