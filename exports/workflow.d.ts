@@ -116,7 +116,7 @@ declare function notify(
   fact: { decision: string; outcome: string; detail?: Record<string, string | number | boolean | null> },
   options?: Partial<Cotal.Named>,
 ): Promise<null>;
-/** Enables `down(agent)`. */
+/** Declares that the run will wait for `down(agent)`. */
 declare function monitor(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
 
 /** Runs all branches. The first failure cancels the others. */
