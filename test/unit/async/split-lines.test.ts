@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { splitLines } from "../../../shared/async/split-lines.ts";
 
 const linesOf = (chunks: readonly Buffer[]) =>
-  Array.fromAsync(splitLines(Readable.from(chunks, { objectMode: false })));
+  Readable.from(splitLines(Readable.from(chunks, { objectMode: false }))).toArray();
 
 test("returns the same lines wherever the chunks end, and splits only at a line feed", async () => {
   const line = fc.string({ unit: fc.constantFrom("a", "é", "😀", "\u2028", "\u2029", "\r", "\u0085") });

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
 import {
@@ -267,7 +268,7 @@ describe("A.07 files of a backup", () => {
   test("reads back text that contains Unicode line separators", async () => {
     const lines = [{ text: "a\u2028b" }, { text: "c\u2029d" }];
     await writeLines(folder, "chat.jsonl", each(lines));
-    expect(await Array.fromAsync(readLines(folder, "chat.jsonl", z.unknown()))).toEqual(lines);
+    expect(await Readable.from(readLines(folder, "chat.jsonl", z.unknown())).toArray()).toEqual(lines);
   });
 
   test("rejects a malformed line and an unsupported manifest version", async () => {
