@@ -59,7 +59,7 @@ export const PersonaFields = z
   .object({
     name: Name,
     role: Name,
-    /** Like `description` and `tags`, describes the agent to other actors. */
+    /** Accepted, but has no effect. */
     kind: Text,
     description: Text,
     tags: listOf(Text),

@@ -33,7 +33,10 @@ export const MARKERS = "markers.jsonl";
 export const CONTENT = ["chat", "dm", "task", "dlv"] as const;
 export type Content = (typeof CONTENT)[number];
 
-/** KV buckets in a backup. Some are restored unchanged; others determine who is enrolled again. */
+/**
+ * KV buckets in a backup. `records`, `auth` and `acl` determine who is enrolled again. A restore copies `channels`, and
+ * moves the rows of `members` to the new lifecycles.
+ */
 export const ROWS = ["members", "channels", "acl", "auth", "records"] as const;
 export type Rows = (typeof ROWS)[number];
 
@@ -78,7 +81,10 @@ export const ConsumerLine = z.strictObject({
 });
 export type ConsumerLine = z.infer<typeof ConsumerLine>;
 
-/** A member group's fan-out marker and its sequence in the `dlv` stream. Later copies are recreated after a restore. */
+/**
+ * A member group's fan-out marker and its sequence in the `dlv` stream. A restore drops the members' copies of posts
+ * that follow the marker, and fan-out writes them again.
+ */
 export const MarkerLine = z.strictObject({ group: count, seq: count, row: MarkerRow });
 export type MarkerLine = z.infer<typeof MarkerLine>;
 

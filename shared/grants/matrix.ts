@@ -140,8 +140,10 @@ export const PROFILES = {
   "channel-writer": view<HolderScope>("edits channel settings and nothing else", channelWriterRows),
   "channel-purger": view<HolderScope>("removes the history of one channel", channelPurgerRows),
   purger: view<HolderScope>("removes history, of one channel or of all chat", purgerRows),
+  // A manifest is the space's desired configuration.
   deployer: view<HolderScope>("compares a manifest with the space, and applies it", deployerRows),
   "manager-caller": view<ManagerCallerScope>("calls one manager instance and nothing else", managerCallerRows),
+  // Here and in `session-writer`, a session is an attach session: a two-way stream with an agent (§13.6).
   "session-caller": view<SessionCallerScope>("sends and receives in one session", sessionCallerRows),
   "session-server": view<SessionServerScope>("serves one session", sessionServerRows),
   "handle-holder": view<HandleHolderScope>("calls the commands that one capability handle lends", handleHolderRows),
@@ -246,6 +248,7 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Host,
     rows: authServerRows,
   }),
+  // An activation creates an actor's lifecycle (§13.1).
   "auth-edge": built<HolderScope>({
     summary: "an auth service instance that requests activations from the authority plane",
     accounts: [Front],
@@ -274,6 +277,7 @@ export const PROFILES = {
     lifeSeconds: CredentialLifetime.Host,
     rows: stateWriterRows,
   }),
+  // Writes the rows that record attach sessions.
   "session-writer": built<HolderScope>({
     summary: "lets the auth service open or close a session",
     accounts: [Store],
@@ -426,7 +430,8 @@ export const PROFILES = {
   issuer: unbuilt("reads the ledger for the exchange"),
   "run-admitter": unbuilt("admits one workflow run"),
   "retirement-requester": unbuilt("requests the retirement of one lifecycle"),
-  // These would finish or cancel a retiring lifecycle's queued work (§13.1, §13.8), one credential per operation.
+  // These would finish or cancel "drained work": what is still queued for a retiring lifecycle (§13.1, §13.8). Each
+  // operation would get its own credential.
   "commit-applier": unbuilt("commits the result of work that was accepted for a retiring actor"),
   "pool-route-reconciler": unbuilt("finishes routing drained work to its pool"),
   "effects-canceller": unbuilt("cancels effects of drained work"),

@@ -6,7 +6,8 @@
  * Invariants
  * 1. A caller that has run out is slowed only while others use the daemon, or while its own requests fail.
  * 2. Its requests then wait, unparsed and in order. They are refused only if too many wait, or for too long.
- * 3. A caller that keeps sending despite refusals is reported as flooding. Its excess requests then get no reply.
+ * 3. A caller that keeps sending despite refusals is reported as flooding, through `onFlood`, which may disconnect it.
+ *    Its excess requests then get no reply.
  * 4. For a minute after that, it may burst and queue only a few requests, and is reported again at the first refusal.
  *    Otherwise it would save up a full bucket each time that it is disconnected.
  */
@@ -67,6 +68,7 @@ const REFUSALS = { burst: 2000, perMinute: 30_000 };
 /** How long a caller is restricted after a flood, and the size of its bucket and queue meanwhile (invariant 4). */
 const FLOOD_MEMORY_MS = 60_000;
 const BURST_AFTER_FLOOD = 32;
+/** Minimum time between reports of one caller. For this long after a report, its requests are dropped unanswered. */
 const REPORT_MS = 100;
 const MAX_CALLERS = 10_000;
 
@@ -166,8 +168,8 @@ export function createRequestBudget({
       const caller = callerOf(name);
       if (now() - caller.reportedAt < REPORT_MS) return;
       if (caller.waiting.length === 0 && mayStart(caller)) {
-        // Only a caller with over half its tokens counts as active. Two heavy callers therefore do not slow each other,
-        // which would leave the daemon idle.
+        // Only a caller with over half its tokens counts as active. If heavy callers counted, two of them would make
+        // each other wait for tokens while the daemon had time to spare.
         if (caller.tokens > capacity / 2 && request.kind !== "background") activity.record(name);
         return start(caller, request);
       }

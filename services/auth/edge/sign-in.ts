@@ -9,7 +9,9 @@ export type SignInSource = {
   readonly issuer: string;
   readonly audience: string;
   readonly scopes: readonly string[];
+  /** `clientSecret` is not confidential: some providers, such as Google, require one even from public clients. */
   readonly login?: Pick<SignInAnswer, "redirectPort" | "prompt" | "clientSecret">;
+  /** Whether anyone with an account at the identity provider can join the space. */
   readonly unrestricted?: boolean;
 };
 

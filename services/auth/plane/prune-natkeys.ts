@@ -1,5 +1,6 @@
 /**
  * Prunes evidence rows (§13.1). Each connection leaves a `natkey.` row, which is not needed once its JWT has expired.
+ * A row's KV key (`key`) is `natkey.<userKey>`, where `userKey` is the connection's public nkey.
  *
  * Invariants
  * 1. Only the authority plane prunes, and only rows past `exp` plus the clock tolerance. The purge is a
@@ -63,6 +64,7 @@ const JITTER = 0.2;
 type ParsedRow =
   | { readonly kind: "evidence"; readonly userKey: string; readonly seq: number; readonly exp: number }
   | { readonly kind: "service" }
+  /** A KV delete marker, left by a deleted or expired row. */
   | { readonly kind: "marker" };
 
 /** The startup check. Throws `failed-precondition` at the first corrupt row. */

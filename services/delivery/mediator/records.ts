@@ -1,4 +1,7 @@
-/** The `records` read: lists one kind of row (a key prefix) from the records bucket. Only public kinds are accepted. */
+/**
+ * The `records` read: lists one kind of row (a key prefix) from the records bucket. Its input schema, `RecordsArgs`,
+ * accepts only the kinds that every client may read.
+ */
 import type { z } from "zod";
 import type { RecordsAnswer, RecordsArgs } from "../../../shared/protocol/api/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";

@@ -1,6 +1,6 @@
 /**
- * Reads user-owned services. Each starts as a proposal: a request that an actor (its `host`) may serve an endpoint,
- * which the owner approves or denies through a checkpoint.
+ * Reads user-owned services, and creates and cancels their checkpoints. Each service starts as a proposal: a request
+ * that an actor (its `host`) may serve an endpoint, which the owner approves or denies through a checkpoint.
  *
  * Invariant: a service's state is not stored. It is derived from the proposal's checkpoint until the service first
  * registers or is revoked, and then from its instance authority. No crash can therefore leave it out of date.
@@ -31,6 +31,7 @@ import type { WaitingList } from "../checkpoints/waiting.ts";
 import type { Serving, SpaceContext } from "../context.ts";
 
 export type ServiceContext = SpaceContext & {
+  /** Has the auth service change a service's ledger rows (see `runStep`). Unrelated to Serving over HTTP. */
   readonly serving: Required<Pick<Serving, "serviceStep">>;
   /** Uses the connection with the `state-writer` profile. */
   readonly state: CheckpointStore & { readonly waiting: WaitingList };

@@ -1,7 +1,7 @@
 /**
- * Calls applications: the endpoints that handle services' operations. A grant must name its endpoint (§13.9), so each
- * application gets its own credential and connection, on first use. All have the same contract, so its digests are
- * known without calling `describe`.
+ * Calls applications: the endpoints that handle the commands that Serving accepts over HTTP. A grant must name its
+ * endpoint (§13.9), so each application gets its own credential and connection, on first use. All have the same
+ * contract, so its digests are known without calling `describe`.
  */
 import { pooledRandom } from "../../../shared/client/random.ts";
 import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
@@ -33,6 +33,7 @@ async function connect(
 ): Promise<Call> {
   const login = await credential({ profile: "serving-caller", account: "front", endpoint, ...incarnation });
   const { nc, inboxPrefix, closed, close } = await scope.connectForTask(endpoint, login, RECONNECT_FOREVER);
+  // If this connection fails for good, the daemon reopens the whole space.
   scope.reopenOn(closed);
   // Close with the daemon's front connection. Unlike `scope.onClose`, this works if the space closed while connecting.
   void front.closed.then(close);

@@ -47,6 +47,7 @@ export const call: Effect<"call"> = {
     await writeAttempts(run, request, before);
     return attempt(run, request, before);
   },
+  // When a step is cancelled, `peek` looks for an outcome, and `stop` runs if there is none. Only goals need either.
   peek: async (run, request) => {
     const endpoint = (await readAttempts(run, request))?.value.submittedTo;
     const goal = endpoint === undefined ? undefined : await readGoal(run, { ...request, endpoint });
@@ -60,6 +61,7 @@ export const call: Effect<"call"> = {
 
 async function attempt(run: EffectContext, request: Request, before: Attempts): Promise<Progress> {
   const { endpoint, command, args } = request.input;
+  // Set just before sending, so `undefined` also means that the request was not sent.
   let effect: CommandEffect | undefined;
   try {
     const { endpoints } = await run.client();

@@ -49,7 +49,8 @@ export function createMemberships(call: Call, deadlineMs: number): Memberships {
 
 /**
  * Whether a join needs a membership (§7). A pattern like `team.>` always does, as it may include durable channels.
- * `effective` is the channel's class after the space's defaults are applied.
+ * Other patterns, like `team.*`, get live posts only. `effective` is the channel's class after the space's defaults are
+ * applied, or "unknown" until its settings have been read. A join then warns, and checks again once it has them.
  */
 export function needsMembership(channel: string, effective: DeliveryClass | "unknown"): boolean {
   return isConcrete(channel) ? effective === "durable" : isFamily(channel);

@@ -36,9 +36,11 @@ export type TakeRailOptions = {
   readonly nc: NatsConnection;
   readonly space: string;
   readonly role: string;
+  /** The holder: the actor that sends the takes. */
   readonly me: Principal;
-  /** The holder, as `owner.actor`. */
+  /** `me` as `owner.actor`. */
   readonly id: string;
+  /** The holder's display name. */
   readonly name: string;
   readonly denials: DenialWatch;
   readonly timeoutMs: number;

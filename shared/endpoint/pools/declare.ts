@@ -15,6 +15,7 @@ type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capabi
 export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {
   const { capacity = 10_000, leaseMs = 15_000, expiryMs = 86_400_000, maxAttempts = 5 } = declaration;
   const pool: PoolSettings = { capacity, leaseMs, expiryMs, maxAttempts };
+  // `admissionCeiling` limits a submission's bytes, nesting depth and number of JSON items.
   return { admissionCeiling: DEFAULT_CEILING, ...declaration, pool, class: "journal", effect: "write" } as const;
 }
 

@@ -5,6 +5,7 @@ import { AuthzMode } from "../endpoint/modes.ts";
 import { isEndpointName } from "../endpoint/names.ts";
 import { LifecycleRef } from "../ledger/run-rows.ts";
 
+/** The kind of instance authority that a user-owned service runs under. `AUTHORITIES` has its rules. */
 export const SERVICE_FAMILY = "service-endpoint";
 
 const endpoint = z.string().refine(isEndpointName, "not an endpoint name");
@@ -24,11 +25,12 @@ export const Proposal = z.object({
   clusterDigests: z.array(z.string().regex(DIGEST)),
   commands: z.array(ServiceCommand),
   createdAt: z.int(),
+  /** When the proposal expires if its owner has not answered it. */
   deadline: z.int(),
 });
 export type Proposal = z.infer<typeof Proposal>;
 
-/** `services.<owner>`, oldest first. With one row, a compare-and-set enforces the owner's limits. */
+/** `services.<owner>`: that owner's proposals, oldest first. One row lets a compare-and-set enforce `maxPerOwner`. */
 export const ProposalsRow = z.object({ proposals: z.array(Proposal) });
 
 /** `servicepolicy.<uid>`: the commands that owners of services let one lifecycle call. */
