@@ -2,8 +2,8 @@
  * Builds and narrows ACL rows. An ACL row copies part of an actor's grant for other services to enforce: the channels
  * that the delivery service may read or store for it, and the capabilities that endpoints check.
  *
- * Invariant: when a grant changes, removed channels and capabilities leave the ACL row immediately. Added ones, and any
- * change of role, reach it only when the actor next connects and gets a JWT that includes them (`record-connect.ts`).
+ * Invariant: when a grant changes, removed channels, capabilities and roles leave the ACL row immediately. Added ones
+ * reach it only when the actor next connects and gets a JWT that includes them (`record-connect.ts`).
  */
 import { readRow } from "../../../shared/ledger/store.ts";
 import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
@@ -32,7 +32,7 @@ const capabilitiesField = (capabilities: string[]): Pick<AclRow, "capabilities">
   capabilities.length === 0 ? {} : { capabilities };
 
 /**
- * Removes the channels and capabilities that the grant in `row` does not allow. It always writes, so that a connect
+ * Removes the channels, capabilities and role that the grant in `row` lacks. It always writes, so that a connect
  * that read the old grant fails its compare-and-set. Returns the new revision, or `undefined` if there is no ACL.
  */
 export async function narrowAcl(
@@ -48,10 +48,11 @@ export async function narrowAcl(
     if (raw.kind !== "value") return undefined;
     const found = await readRow(ledger, "acl", key, AclRow);
     if (found === undefined) return undefined;
-    const { capabilities = [], ...rest } = found.value;
+    const { capabilities = [], role, ...rest } = found.value;
     const narrowed: AclRow = {
       ...rest,
       allowSubscribe: intersectChannelLists(rest.allowSubscribe, row.allowSubscribe),
+      ...(role !== undefined && role === row.role ? { role } : {}),
       ...capabilitiesField(intersectCapabilities(capabilities, row.capabilities)),
       at: deps.now(),
     };

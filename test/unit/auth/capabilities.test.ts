@@ -156,6 +156,14 @@ describe("a connect", () => {
   });
 });
 
+test("a removed role leaves the ACL row immediately, so that senders do not count the actor as a holder", async () => {
+  const { authority, acl } = await enrolled({ role: "review" });
+  await authority.narrow(alice, { capabilities: [ECHO] });
+  expect(acl()).toHaveProperty("role", "review");
+  await authority.narrow(alice, { role: "" });
+  expect(acl()).not.toHaveProperty("role");
+});
+
 describe("W9.18 capabilities in the ACL row", () => {
   test("are set at enrolment, narrowed immediately and widened at the next connect", async () => {
     const { authority, acl, connect } = await enrolled({ capabilities: [ECHO, "serve"] });
