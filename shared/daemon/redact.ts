@@ -19,13 +19,15 @@ const MAX_ENTRIES = 64;
 
 /** A run of characters that could contain a JWT. */
 const DOTTED_RUN = /[\w.-]{5,}/g;
+/** A run of characters that could contain an nkey seed. */
+const BASE32_RUN = /[A-Z2-7]{52,}/g;
+const PUBLIC_NKEY = /^[OAUXNC][A-Z2-7]{55}$/;
 
 type Rule = { readonly pattern: RegExp; readonly replacement: string | ((match: string) => string) };
 
 const RULES: readonly Rule[] = [
   { pattern: DOTTED_RUN, replacement: redactJwt },
-  // An nkey seed of any kind, even in the middle of a word.
-  { pattern: /S[OAUXNC][A-Z2-7]{50,}/g, replacement: REDACTED },
+  { pattern: BASE32_RUN, replacement: redactSeed },
   // An HTTP credential. The minimum length keeps "bearer credential expired" readable.
   { pattern: /(bearer|basic)(\s{1,4})[\w.~+/=-]{16,}/gi, replacement: `$1$2${REDACTED}` },
   // The password or token in a URL's userinfo.
@@ -116,6 +118,11 @@ function scrubEntries(entries: readonly (readonly [unknown, unknown])[], depth: 
     scrubbed[key] = SECRET_KEY.test(key) && !isHarmless ? REDACTED : scrub(entry, depth + 1);
   }
   return scrubbed;
+}
+
+/** Finds a seed even if it is truncated or inside a word. Public keys stay, although 2% of them contain a match. */
+function redactSeed(run: string): string {
+  return PUBLIC_NKEY.test(run) ? run : run.replace(/S[OAUXNC][A-Z2-7]{50,}/, REDACTED);
 }
 
 /** A JWT is two or three base64url parts that begin with `eyJ` (`{"` in base64url). */

@@ -164,6 +164,7 @@ describe("A.02 redaction", () => {
       "UAQGWOEVJKMIO4WXSYOTLARXYOZTCXFK67JASEH6AFFFYK6FOPSKQCAD",
       "user@example.org",
       "SUMMARY OF SEEDS",
+      "natkey.U2SOZW6A64VPDP5UKA64IL5ZP4UHTLNNIMT2WSWBCPPQTKTVY2D732D3",
     ]) {
       expect(redactText(text)).toBe(text);
     }
