@@ -71,7 +71,8 @@ async function leaderPage(
   while (messages.length < Math.max(1, limit)) {
     const entry = await leaderNext(nc, stream, filter, nextSeq);
     if (entry === undefined) return { messages, done: true };
-    messages.push(entry);
+    // Copy the data out of Node's buffer pool. In a busy process, each row would keep another 64 KiB block alive.
+    messages.push({ ...entry, data: new Uint8Array(entry.data) });
     nextSeq = entry.seq + 1;
   }
   return { messages, done: false, nextSeq };

@@ -267,6 +267,12 @@ describe("pages of a bucket", () => {
     expect(await failure(rowPage(link.nc, bucket, { limit: 2 }))).toMatchObject({ code: "unavailable" });
   });
 
+  test("a row from the leader keeps no more memory alive than its own data", async () => {
+    await post("$KV.cotal_auth_s.small", "12345");
+    const { rows } = await rowPage(link.nc, "cotal_auth_s", { filter: "small", limit: 2, via: "leader" });
+    expect(rows.map(({ data }) => data.buffer.byteLength)).toEqual([5]);
+  });
+
   // Run concurrently, because both tests wait.
   test.concurrent("W8.18: an unrenewed presence row expires", async ({ expect }) => {
     await post("$KV.cotal_presence_s.o.a", "{}");
