@@ -9,8 +9,9 @@ const CRASH = [
   "test/broker/auth/{chat-sessions,plane,plane-scanners,service,two-planes}.test.ts",
   "test/broker/client/link-faults.test.ts",
   "test/broker/daemon/daemons-apart.test.ts",
-  "test/broker/delivery/{fanout-writer,member-kills,mediated-instances,rollback}.test.ts",
+  "test/broker/delivery/{fanout-writer,member-kills,mediated-instances,regroup,rollback}.test.ts",
   "test/broker/ledger/serving-takeover.test.ts",
+  "test/broker/provisioner/record-writer.test.ts",
   "test/broker/trust/initialiser.test.ts",
   "test/e2e/{cli-delivery,mcp-recovery,rolling-restart}.test.ts",
   "test/unit/trust/sweep.test.ts",
@@ -23,7 +24,7 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 const SLOW = [
   "test/broker/auth/handles.test.ts",
   "test/broker/bench/*.test.ts",
-  "test/broker/broker/store-upgrade.test.ts",
+  "test/broker/broker/{server-versions,store-upgrade}.test.ts",
   "test/broker/client/evictions.test.ts",
   "test/broker/delivery/{mediated-hostile,reload,status}.test.ts",
   "test/broker/manager/remote.test.ts",
@@ -36,7 +37,7 @@ const SLOW = [
   "test/broker/trust/{auth,revocation}.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
-  "test/e2e/cli-run.test.ts",
+  "test/e2e/cli-{login,run,team}.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
   "test/unit/provisioner/submitted-contract.test.ts",
@@ -59,6 +60,7 @@ export const START_FIRST = [
   "test/package/*",
   "test/broker/{client,trust}/*",
   "test/broker/delivery/{anycast,connection-checker}.*",
+  "test/broker/manager/agents.*",
   "test/broker/safety/attacks.*",
   "test/unit/auth/public-face.*",
   "test/unit/cli/sign-in.*",
@@ -77,12 +79,12 @@ const LOCAL_ENV = {
 };
 
 /** Most tests spend more time waiting for brokers and daemons than computing, so workers outnumber cores. */
-const WORKERS = Math.min(2 * availableParallelism() + 1, 12);
+const WORKERS = Math.min(3 * availableParallelism(), 12);
 
 // Projects with the same `groupOrder` share one pool of workers. Groups run one after the other.
 // Without isolation, a worker imports the source once instead of once per file.
 const quick = { sequence: { groupOrder: 1 }, maxWorkers: WORKERS, isolate: false };
-const slow = { sequence: { groupOrder: 2 }, maxWorkers: WORKERS - 1, env: LOCAL_ENV };
+const slow = { sequence: { groupOrder: 2 }, maxWorkers: Math.min(2 * availableParallelism(), 11), env: LOCAL_ENV };
 const installed = { sequence: { groupOrder: 3 }, maxWorkers: 3 };
 const container = { sequence: { groupOrder: 5 }, maxWorkers: 1 };
 const notQuick = [...CRASH, ...CLUSTER, ...SLOW, ...EXTENDED];

@@ -14,10 +14,8 @@ import {
   startPlane,
   textsOf,
 } from "../support/cli.ts";
-import { useProductionTimings } from "../support/production-timings.ts";
 
 // Each test runs many processes, so allow for slow machines.
-useProductionTimings();
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let plane: TestPlane;
