@@ -22,7 +22,7 @@ const CLUSTER = ["test/broker/**/*cluster*.test.ts"];
 
 /** Other tests that take too long for `npm test`. A quicker test must cover the same feature. */
 const SLOW = [
-  "test/broker/auth/handles.test.ts",
+  "test/broker/auth/{handles,views}.test.ts",
   "test/broker/bench/*.test.ts",
   "test/broker/broker/{server-versions,store-upgrade}.test.ts",
   "test/broker/client/evictions.test.ts",
@@ -37,7 +37,8 @@ const SLOW = [
   "test/broker/trust/{auth,revocation}.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
-  "test/e2e/cli-{login,run,team}.test.ts",
+  "test/e2e/cli-{login,recipients,run,team}.test.ts",
+  "test/fuzz/parsers.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
   "test/unit/provisioner/submitted-contract.test.ts",
@@ -62,9 +63,10 @@ export const START_FIRST = [
   "test/broker/delivery/{anycast,connection-checker}.*",
   "test/broker/manager/agents.*",
   "test/broker/safety/attacks.*",
-  "test/unit/auth/public-face.*",
+  "test/unit/auth/{authorities,http,public-face}.*",
   "test/unit/cli/sign-in.*",
   "test/unit/daemon/lifecycle.*",
+  "test/unit/protocol/total.*",
 ];
 
 /** For the integration project. All other projects run at production values. */
