@@ -4,6 +4,7 @@
  */
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
+import { splitLines } from "../../../../shared/async/split-lines.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import { restrict } from "../files.ts";
 import type { ControlReply, ControlRequest, Failure, OsUser } from "./protocol.ts";
@@ -84,10 +85,5 @@ export async function* request<T>(path: string, sent: ControlRequest, signal?: A
 }
 
 async function* jsonLines<T>(socket: Socket): AsyncGenerator<T, void> {
-  let rest = "";
-  for await (const chunk of socket.setEncoding("utf8") as AsyncIterable<string>) {
-    const lines = (rest + chunk).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) yield JSON.parse(line) as T;
-  }
+  for await (const line of splitLines(socket)) yield JSON.parse(line) as T;
 }

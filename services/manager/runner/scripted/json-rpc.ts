@@ -40,7 +40,11 @@ export function openPeer(input: Readable, output: Writable, methods: Record<stri
   const receiveAll = async (): Promise<void> => {
     for await (const line of splitLines(input)) receive(line);
   };
-  receiveAll().catch(failPending);
+  receiveAll().catch((error: Error) => {
+    // A malformed line must crash the agent. Otherwise it would keep running without reading its input.
+    if (error instanceof SyntaxError) throw error;
+    failPending(error);
+  });
   return {
     request: <T>(method: string, params: object) =>
       new Promise<T>((resolve, reject) => {
