@@ -11,7 +11,7 @@ export type Roster = {
 };
 
 export async function readFullRoster(reads: Reads): Promise<Roster> {
-  const events = createEvents(() => undefined);
+  const events = createEvents(undefined);
   const entries = await readRoster(reads, events, Date.now);
   // The counter is exact, whereas `rejected` events are rate-limited.
   return { entries, unreadable: events.stats(0).rejected["presence"] ?? 0 };

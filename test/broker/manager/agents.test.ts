@@ -172,7 +172,7 @@ describe("access", () => {
     await untilAgent(agents, "child", { state: "stopped" });
   });
 
-  test("the log of an ended agent is paged from its start", async () => {
+  test("a page of an ended agent's log starts directly after the given entry", async () => {
     const all = await collect(agents.logs(lead));
     expect(all.length).toBeGreaterThan(2);
     const agent = { owner: lead.owner, name: lead.name, uid: lead.uid };

@@ -14,7 +14,7 @@ test("W9.20 each residual risk is documented by name", () => {
       "No non-repudiation",
       "Message ids are not secret",
       "A role's holders share one queue",
-      "A pull on a role's queue can stay open after its client disconnects,",
+      "A pull on a role's queue can stay open after its client disconnects",
       "A wildcard reply subject disrupts pending replies",
       "NATS message tracing reveals subscribers",
       "Junk can appear on a live subject",

@@ -22,7 +22,6 @@ import { parsePlaneSubject } from "../../../shared/protocol/endpoint/planes.ts";
 import * as shapes from "../../../shared/protocol/api/provisioner-shapes.ts";
 import * as rows from "../../../shared/protocol/ledger/rows.ts";
 import { expectTotal, nearMiss, nearMissBytes, nearMissText } from "../../support/near-miss.ts";
-import { runs } from "../../support/seeded.ts";
 
 const UID = "abcdefghijklmnopqrstuvwxyz";
 const NONCE = "0123456789abcdefghij_-";
@@ -93,10 +92,9 @@ describe("W3.03 W4.11 arbitrary text is parsed or cleanly rejected", () => {
     );
   });
 
-  const length = runs(1_000_000);
-  test(`handles ${length} characters of text`, () => {
+  test("handles a megabyte of text", () => {
     const long = [".", "a", "a.", "*", ">", "%", "@", ":", "/", "\u0000", "😀", " "].map((piece) =>
-      piece.repeat(length),
+      piece.repeat(1_000_000),
     );
     for (const parse of Object.values(TEXT_PARSERS)) {
       for (const text of [
