@@ -267,7 +267,7 @@ function unreachableError({ host }: URL, thrown: unknown, secrets: readonly (str
   });
 }
 
-/** Whether the exchange was unreachable or refused with an error code. False for a 429 or a malformed response. */
+/** Whether the exchange was unreachable, rate-limited the request or rejected it with an error code. */
 export function isExchangeError(error: CotalError): boolean {
-  return error.details.some(({ kind }) => kind === UNREACHABLE_DETAIL || kind === REFUSED_DETAIL);
+  return error.details.some(({ kind }) => [UNREACHABLE_DETAIL, LIMITED_DETAIL, REFUSED_DETAIL].includes(kind));
 }

@@ -6,6 +6,7 @@ import {
   type ExchangeAt,
   requestBearer,
   exchangeResponseError,
+  isExchangeError,
   retryAfterMs,
 } from "../../../shared/client/auth/exchange.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
@@ -188,6 +189,11 @@ describe("a rejection", () => {
     expect(retryAfterMs(await failure(ask()))).toBe(9000);
     answering(429, "", { "retry-after": "tomorrow" });
     expect(retryAfterMs(await failure(ask()))).toBe(1000);
+  });
+
+  test("a 429 counts as an exchange error, so the CLI reports it while retrying", async () => {
+    answering(429, "", { "retry-after": "9" });
+    expect(isExchangeError(await failure(ask()))).toBe(true);
   });
 
   test("an unreachable exchange is unavailable, with the address and no secret", async () => {
