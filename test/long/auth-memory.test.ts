@@ -1,6 +1,8 @@
-/** The auth service retains no memory for 50,000 connects. */
+/** The auth service retains no memory for 50,000 connects, or while it scans the ledger rows that they leave. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { type CalloutWorld, openCalloutWorld } from "../bench/callout-world.ts";
+import { freePort } from "../support/nats-server.ts";
 import { INSPECTED, watchMemory } from "../support/retained-memory.ts";
 
 const CONNECTS = 50_000;
@@ -14,10 +16,22 @@ async function comeIn(world: CalloutWorld, count: number): Promise<void> {
     await world.connects("ours", { count: ORDER, inFlight: 32, again: 9 });
 }
 
+/** Resolves when the service next reads rows for its periodic scan, which starts every four to six minutes. */
+async function scanInProgress(healthPort: number): Promise<void> {
+  const total = async (): Promise<number> => {
+    const metrics = await (await fetch(`http://127.0.0.1:${healthPort}/metrics`)).text();
+    return Number(/^cotal_auth_evidence_seen_total\S* (\d+)$/m.exec(metrics)?.[1] ?? 0);
+  };
+  const before = await total();
+  while ((await total()) === before) await sleep(1000);
+}
+
 test(
-  "resident memory grows by at most 20 MB between 5,000 and 50,000 connects",
+  "resident memory grows by at most 20 MB between 5,000 and 50,000 connects, including a ledger scan",
   async () => {
-    const world = await openCalloutWorld({ people: 10, actors: 10 }, INSPECTED);
+    const healthPort = await freePort();
+    const env = { ...INSPECTED, COTAL_HEALTH_PORT: String(healthPort) };
+    const world = await openCalloutWorld({ people: 10, actors: 10 }, env);
     try {
       const [service] = world.services;
       if (service === undefined) throw new Error("there is no auth service");
@@ -30,7 +44,11 @@ test(
         await comeIn(world, FIRST);
         after = await collectedMiB();
       }
-      const more = (await heldMiB()) - held;
+      // A scan holds a page of rows. Connect meanwhile, so that the rows share pooled buffers with other data.
+      await scanInProgress(healthPort);
+      const [duringScan] = await Promise.all([sleep(2000).then(heldMiB), comeIn(world, FIRST)]);
+      const more = Math.max(duringScan, await heldMiB()) - held;
+      after = Math.max(after, await collectedMiB());
       console.log(`resident after ${FIRST}: ${before.toFixed(1)} MiB; after ${CONNECTS}: ${after.toFixed(1)} MiB`);
       console.log(`in use: ${held.toFixed(1)} MiB and ${more.toFixed(2)} MiB more`);
       expect(more).toBeLessThan(4);
@@ -39,5 +57,5 @@ test(
       await world.close();
     }
   },
-  15 * 60_000,
+  20 * 60_000,
 );
