@@ -13,10 +13,19 @@ const TIMEOUT_MS = 2000;
 const MAX_BODY = 1024 * 1024;
 
 /** Returns `undefined` if the daemon gives no valid response. */
-export async function failingChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
+async function healthChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
   const text = await fetchReadyz(port);
   const parsed = Readyz.safeParse(text === undefined ? undefined : parseJson(text));
-  return parsed.success ? parsed.data.checks.filter(({ ok }) => !ok) : undefined;
+  return parsed.data?.checks;
+}
+
+export async function failingChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
+  return (await healthChecks(port))?.filter(({ ok }) => !ok);
+}
+
+/** Whether the daemon has opened the space. The check is absent until the daemon finds the space's keys. */
+export async function servesSpace(port: number, space: string): Promise<boolean> {
+  return (await healthChecks(port))?.some(({ name, ok }) => ok && name === `loop:space:${space}`) ?? false;
 }
 
 function fetchReadyz(port: number): Promise<string | undefined> {

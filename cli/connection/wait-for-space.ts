@@ -1,30 +1,63 @@
 /** Waits for the services to start serving a newly added space. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { runningPlane } from "../../launcher/plane-record.ts";
+import { servesSpace } from "../../launcher/readyz.ts";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
+import { DAEMONS, daemonsFor } from "../../shared/trust/daemons.ts";
 import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
 import { checkLocalExchange } from "../auth/sign-in.ts";
+import { notRunningError } from "./connect.ts";
 import type { Target } from "./target.ts";
 
-/** Services normally pick up a new space within ten seconds. This allows for a busy machine. */
+/** Services normally pick up a new space within this time. */
+const USUAL_WAIT_MS = 10_000;
+/** Allows for a busy machine. */
 const READY_TIMEOUT_MS = 60_000;
 
-/** Returns the space's settings once it is ready for use. */
+/** Returns the space's settings once it is ready for use. Each daemon finds a new space on its own schedule. */
 export async function waitForSpace(target: Target): ReturnType<CommandClient["reads"]["space"]> {
-  const reply = await retry(
-    () => withClient(target, operatorCredentials(target), ({ reads }) => reads.space()),
-    (thrown) => thrown instanceof CotalError && thrown.code === ErrorCode.Unavailable,
-  );
+  const reply = await retry(() => withClient(target, operatorCredentials(target), ({ reads }) => reads.space()));
+  const { auth } = reply.settings;
   // A space with sign-in is not usable until its token exchange responds too.
-  if (reply.settings.auth === "user")
-    await retry(
-      () => checkLocalExchange(target),
-      () => true,
-    );
+  if (auth === "user") await retry(() => checkLocalExchange(target), { isRetryable: () => true });
+  if (runningPlane(target.state)?.server === target.server) {
+    await retry(() => assertLocalDaemonsServe(target, auth));
+  } else {
+    await waitBrieflyForDelivery(target);
+  }
   return reply;
 }
 
-async function retry<T>(attempt: () => Promise<T>, isRetryable: (thrown: unknown) => boolean): Promise<T> {
-  const deadline = performance.now() + READY_TIMEOUT_MS;
+async function assertLocalDaemonsServe({ state, space }: Target, auth: AuthMode): Promise<void> {
+  const plane = runningPlane(state);
+  if (plane === undefined) throw notRunningError(state);
+  for (const daemon of daemonsFor(auth).filter((name) => plane.daemons?.includes(name))) {
+    const port = plane.children.find(({ name }) => name === daemon)?.health;
+    if (port !== undefined && (await servesSpace(port, space))) continue;
+    throw new CotalError(
+      ErrorCode.Unavailable,
+      `space ${space} exists, but the ${DAEMONS[daemon].title} is not serving it`,
+      { next: "run cotal status to see what it is waiting for" },
+    );
+  }
+}
+
+/** For daemons that `cotal up` did not start. There may be no delivery service, so its absence is not an error. */
+async function waitBrieflyForDelivery(target: Target): Promise<void> {
+  await withClient(target, operatorCredentials(target), ({ reads }) =>
+    retry(() => reads.channels(), { timeoutMs: USUAL_WAIT_MS }).catch(() => undefined),
+  );
+}
+
+const isUnavailable = (thrown: unknown): boolean =>
+  thrown instanceof CotalError && thrown.code === ErrorCode.Unavailable;
+
+async function retry<T>(
+  attempt: () => Promise<T>,
+  { isRetryable = isUnavailable, timeoutMs = READY_TIMEOUT_MS } = {},
+): Promise<T> {
+  const deadline = performance.now() + timeoutMs;
   for (;;) {
     try {
       return await attempt();

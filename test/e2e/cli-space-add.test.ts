@@ -1,0 +1,44 @@
+/** `cotal space add` returns only when every daemon serves the new space. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { readPlane } from "../../launcher/plane-record.ts";
+import { type TestPlane, eventually, startPlane, withDaemons } from "../support/cli.ts";
+
+let plane: TestPlane;
+beforeAll(async () => {
+  plane = await startPlane(withDaemons("manager", "workflow", "serving"));
+});
+afterAll(() => plane.stop());
+
+/** Runs `during` while the daemon is paused. */
+async function paused<T>(daemon: string, during: () => Promise<T>): Promise<T> {
+  const child = readPlane(plane.state)?.children.find(({ name }) => name === daemon);
+  if (child === undefined) throw new Error(`${daemon} is not running`);
+  process.kill(child.process.pid, "SIGSTOP");
+  try {
+    return await during();
+  } finally {
+    process.kill(child.process.pid, "SIGCONT");
+  }
+}
+
+test.each([
+  { daemon: "delivery", auth: "static", commands: [["history", "general", "--as", "ann"]] },
+  { daemon: "workflow", auth: "user", commands: [["run", "list"], ["ps"], ["serving", "list"]] },
+])("waits for a slow $daemon daemon to open a $auth space", async ({ daemon, auth, commands }) => {
+  const space = `slow-${daemon}`;
+  const adding = await paused(daemon, async () => {
+    const started = plane.start("space", "add", space, "--auth", auth);
+    const shown = await eventually(
+      () => plane.run("space", "show", "--space", space),
+      ({ code }) => code === 0,
+      60_000,
+    );
+    expect(shown.code).toBe(0);
+    expect(await Promise.race([started.ended, sleep(2000, "waiting")])).toBe("waiting");
+    return started;
+  });
+
+  expect(await adding.ended).toMatchObject({ code: 0 });
+  for (const command of commands) expect(await plane.run(...command, "--space", space)).toMatchObject({ code: 0 });
+});
