@@ -195,11 +195,11 @@ describe("an ACP agent", () => {
     turn.end();
   });
 
-  test("a workflow turn carries its notices, runs once per id, and can be handed off or cancelled", async () => {
-    const request = { id: "t1", from, prompt: "build", notices: [{ decision: "ship" }] };
+  test("a workflow turn carries its prompt, runs once per id, and can be handed off or cancelled", async () => {
+    const request = { id: "t1", from, prompt: "build" };
     const result = agent.runner.call("turn", request);
     const turn = await agent.nextTurn();
-    expect(turn.text).toContain('"decision":"ship"');
+    expect(turn.text).toContain('"text":"build"');
     expect((await agent.tool("cotal_yield", { status: "handoff" })).ok).toBe(false);
     await agent.tool("cotal_yield", { status: "handoff", to: "bob" });
     turn.end();

@@ -92,9 +92,7 @@ export type WorkflowTurn = {
   /** The caller as `owner.actor`, which the persona's `acceptFrom` must allow. */
   readonly from: string;
   readonly run?: string | undefined;
-  readonly step?: string | undefined;
   readonly prompt?: string | undefined;
-  readonly notices?: readonly unknown[] | undefined;
   /** Maps each field to `string`, `number`, `boolean`, `array`, `record` or `null`. */
   readonly schema?: Readonly<Record<string, string>> | undefined;
   /** How many turns the agent gets to give a valid answer. Default: 1. */

@@ -6,7 +6,6 @@ export type Line = {
   readonly kind: string;
   readonly name?: string;
   readonly text?: string;
-  readonly step?: string;
   /** The type of each field, if a structured answer is required. */
   readonly schema?: Record<string, string>;
 };
@@ -74,7 +73,7 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
     const match = pattern.exec(text);
     if (match !== null) return run(agent, ...match.slice(1));
   }
-  if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || line.step || "its turn"}`;
+  if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || "its turn"}`;
   const greeting = `Hello, I am ${agent.name}, an example agent without a model. You said: "${text}".`;
   return line.name === "cli" ? `${greeting} ${HELP}` : greeting;
 }

@@ -34,7 +34,7 @@ export function workflowHeading({ schema }: WorkflowTurn): string {
     : "A workflow has a question. You must call cotal_answer with a JSON object that has the fields and types in schema:";
 }
 
-export function workflowLine({ from, run, step, prompt, schema, notices }: WorkflowTurn, problem?: string): string {
+export function workflowLine({ from, run, prompt, schema }: WorkflowTurn, problem?: string): string {
   const kind = schema === undefined ? "turn" : "ask";
-  return jsonLine({ kind, from, run, step, notices, text: prompt, schema, lastAttempt: problem });
+  return jsonLine({ kind, from, run, text: prompt, schema, lastAttempt: problem });
 }

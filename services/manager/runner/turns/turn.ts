@@ -195,6 +195,6 @@ export class Turn {
 
 /** Rewrites one of a prompt's JSON lines for the people who read the transcript. */
 function readable(line: string): string {
-  const { kind, from, name, channel, run, step, text } = JSON.parse(line) as Record<string, string | undefined>;
-  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? step ?? "(no text)"}`;
+  const { kind, from, name, channel, run, text } = JSON.parse(line) as Record<string, string | undefined>;
+  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? "(no text)"}`;
 }
