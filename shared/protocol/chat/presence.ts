@@ -20,8 +20,9 @@ export const PROTOCOL_VERSION = "0.5";
 export const PresenceStatus = z.enum(["idle", "waiting", "working", "offline"]);
 export type PresenceStatus = z.infer<typeof PresenceStatus>;
 
-/** How willing an actor is to be interrupted. `dnd` is "do not disturb". */
+/** Whether an actor welcomes interruptions (`open`) or not (`dnd`, `focus`). It does not affect delivery. */
 export const AttentionMode = z.enum(["open", "dnd", "focus"]);
+/** What an actor says it does with a channel's posts: reads them later (`quiet`) or ignores them (`muted`). */
 export const ChannelMode = z.enum(["quiet", "muted"]);
 
 /** What is holding up an agent, such as a provider error or a wait for approval. */
