@@ -15,13 +15,30 @@ beforeAll(async () => {
 });
 afterAll(() => plane.stop());
 
-/** Joins durably, reads one post and goes offline. */
-async function joinedOnce(actor: string, channel: string): Promise<void> {
-  const tail = plane.start("tail", "--json", "--as", actor, "--channel", channel, "--count", "1", "--timeout", "60");
+/**
+ * Reads the channel until the post from `getPost` is confirmed, then goes offline. `tail --count` is not enough, since
+ * it can exit after it shows a post live or from history, before the stored copy arrives.
+ */
+async function readUntilConfirmed(actor: string, channel: string, getPost: () => Promise<string> | string) {
+  const tail = plane.start("tail", "--json", "--as", actor, "--channel", channel);
   await tail.waitForOutput('"kind":"joined"');
-  await plane.json("send", channel, "first", "--as", "alice");
+  const id = await getPost();
+  const confirmed = "confirmed: acknowledged by the recipient";
+  const traced = await eventually(
+    () => plane.run("trace", id, "--as", "alice"),
+    ({ out }) => out.includes(confirmed),
+  );
+  expect(traced.out).toContain(confirmed);
+  tail.process.kill("SIGINT");
   expect(await tail.ended).toMatchObject({ code: 0 });
 }
+
+/** Joins durably, reads one post and goes offline. */
+const joinedOnce = (actor: string, channel: string): Promise<void> =>
+  readUntilConfirmed(actor, channel, async () => {
+    const [sent] = await plane.json("send", channel, "first", "--as", "alice");
+    return String(sent?.["id"]);
+  });
 
 describe("delivery status", () => {
   test("the operator sees all pending counts, a member its own, and the sender a trace", async () => {
@@ -46,14 +63,7 @@ describe("delivery status", () => {
     // Message content is never shown.
     expect(JSON.stringify([everybodys, item])).not.toContain("while you were away");
 
-    expect(
-      await plane.run("tail", "--as", "bob", "--channel", "general", "--count", "2", "--timeout", "60"),
-    ).toMatchObject({ code: 0 });
-    const after = await eventually(
-      () => plane.run("trace", id, "--as", "alice"),
-      ({ out }) => out.includes("confirmed: acknowledged by the recipient"),
-    );
-    expect(after.out).toContain("confirmed: acknowledged by the recipient");
+    await readUntilConfirmed("bob", "general", () => id);
     expect((await plane.json("pending")).map(({ kind }) => kind)).toEqual(["pending-as-of"]);
     expect((await plane.json("pending", "--all")).map(({ name }) => name)).toEqual(including("alice", "bob"));
   });
