@@ -8,7 +8,7 @@
  *
  * Invariants
  * 1. An accepted pattern keeps its ECMA-262 meaning. Syntax that RE2 reads differently is rewritten first: `.`, `\s`,
- *    `[` or `\b` in a class, code units and named groups.
+ *    `[` or `\b` in a class, code units, named groups and counts with leading zeros.
  * 2. A pattern's state cache is limited to `SchemaLimit.patternStates` bytes. Beyond that, matching continues uncached.
  */
 import { RE2Set } from "re2js";

@@ -37,6 +37,8 @@ const RULES: readonly Rule[] = [
   ["out", /\(\?:/y, unchanged],
   ["out", /\(\?<[^=!>]+>/y, () => "(?:"],
   ["out", /\(\?/y, reject("lookaround and inline flags are not supported")],
+  // RE2 reads a count with a leading zero, such as `{02}`, as literal text.
+  ["out", /\{\d+(?:,\d*)?\}/y, (token) => token.replace(/\b0+(?=\d)/g, "")],
   ["in", /\[/y, () => "\\["],
   ["in", /\\b/y, () => "\\x08"],
 
