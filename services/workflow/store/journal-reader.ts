@@ -1,12 +1,11 @@
 /** Reads a run's journal from the journal stream (`wfj`), and checks that no record is missing (§14). */
 import { randomBytes } from "node:crypto";
-import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { API_TIMEOUT_MS, apiRequest } from "../../../shared/broker/api.ts";
-import { newInbox } from "../../../shared/broker/connection/inbox.ts";
+import { readOnce } from "../../../shared/broker/consumers/read-once.ts";
 import { leaderLast } from "../../../shared/broker/storage/leader.ts";
 import type { JournalEntry } from "../../../shared/language/types.ts";
-import { jsApi, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { isObject, parseJson } from "../../../shared/protocol/base/json.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { generateNonce } from "../../../shared/protocol/base/principals.ts";
@@ -51,9 +50,16 @@ export async function readJournal(
     },
   });
   try {
-    await pullThrough(nc, jsApi.next(stream, name), last.seq, (data) => {
-      const problem = addRecord(journal, runId, data, after > 0 || skipDamage);
-      if (problem !== undefined && !skipDamage) throw damagedJournal(problem);
+    await readOnce(nc, {
+      operation: "read a journal",
+      subject: jsApi.next(stream, name),
+      request: PULL,
+      onMessage: ({ data }, { streamSequence }) => {
+        const problem = addRecord(journal, runId, data, after > 0 || skipDamage);
+        if (problem !== undefined && !skipDamage) throw damagedJournal(problem);
+        return streamSequence >= last.seq ? "done" : "wait";
+      },
+      statuses: { [PULL_FULL]: "pull" },
     });
   } finally {
     // If this fails, the broker deletes the idle consumer.
@@ -86,46 +92,4 @@ export function damagedJournal(reason: string): CotalError {
     `the run's journal is damaged: ${reason}`,
     "continuing could repeat steps; cancel the run, or restore the space from a backup",
   );
-}
-
-function pullThrough(
-  nc: NatsConnection,
-  pullSubject: string,
-  lastSeq: number,
-  onRecord: (data: Uint8Array) => void,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const inbox = newInbox(nc);
-    let count = 0;
-    const end = (error?: unknown): void => {
-      clearTimeout(stalled);
-      subscription.unsubscribe();
-      if (error === undefined) resolve();
-      else reject(toCotalError(error));
-    };
-    const interrupted = (): void => end(notExecuted(ErrorCode.Unavailable, "a journal read was cut off", "try again"));
-    const pull = (): void => {
-      stalled.refresh();
-      nc.publish(pullSubject, PULL, { reply: inbox });
-    };
-    const onMessage = (message: Msg): void => {
-      const ack = parseAck(message.reply);
-      if (ack === undefined) return message.headers?.code === PULL_FULL ? pull() : interrupted();
-      if (ack.consumerSequence !== (count += 1)) return interrupted();
-      onRecord(message.data);
-      if (ack.streamSequence >= lastSeq) end();
-    };
-    const subscription = nc.subscribe(inbox, {
-      callback: (error, message) => {
-        try {
-          if (error === null) onMessage(message);
-          else end(error);
-        } catch (thrown) {
-          end(thrown);
-        }
-      },
-    });
-    const stalled = setTimeout(interrupted, API_TIMEOUT_MS);
-    pull();
-  });
 }

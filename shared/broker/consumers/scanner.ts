@@ -14,13 +14,13 @@
  * write.
  */
 import type { Msg, MsgHdrs } from "@nats-io/transport-node";
-import { type AckInfo, jsApi, parseAck } from "../../protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
-import { API_TIMEOUT_MS, apiRequest } from "../api.ts";
+import { type AckInfo, jsApi } from "../../protocol/base/broker-subjects.ts";
+import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
+import { apiRequest } from "../api.ts";
 import type { Connection } from "../connection/connection.ts";
 import { ApiCode, apiNumber } from "../errors.ts";
-import { newInbox } from "../connection/inbox.ts";
 import { headersOf } from "../headers.ts";
+import { readOnce } from "./read-once.ts";
 
 export type ScannedEntry = {
   readonly subject: string;
@@ -39,6 +39,7 @@ export type Scanner = {
 };
 
 const BATCH_SIZE = 500;
+const NO_MESSAGES = 404;
 /** How long the broker retains an abandoned consumer. */
 const INACTIVE_THRESHOLD_NS = 30_000_000_000;
 
@@ -80,49 +81,16 @@ export function createScanner(
     });
 
   const pullAll = (onEntry: (entry: ScannedEntry) => void): Promise<void> =>
-    new Promise((resolve, reject) => {
-      const inbox = newInbox(nc);
-      let count = 0;
-      const end = (error?: unknown): void => {
-        clearTimeout(stalled);
-        subscription.unsubscribe();
-        if (error === undefined) resolve();
-        else reject(toCotalError(error));
-      };
-      const stalled = setTimeout(
-        () => end(incompleteError(operation, "the broker stopped responding")),
-        API_TIMEOUT_MS,
-      );
-      const pull = (): void =>
-        nc.publish(jsApi.next(stream, consumer), JSON.stringify({ batch: BATCH_SIZE, no_wait: true }), {
-          reply: inbox,
-        });
-      const onMessage = (message: Msg): void => {
-        // Only status messages arrive on the reply subject.
-        if (message.subject === inbox) {
-          return end(
-            message.headers?.code === 404 ? undefined : incompleteError(operation, "the broker aborted the pull"),
-          );
-        }
-        const ack = parseAck(message.reply);
-        if (ack?.consumerSequence !== count + 1) return end(incompleteError(operation, "a row was lost in transit"));
-        count += 1;
+    readOnce(nc, {
+      operation,
+      subject: jsApi.next(stream, consumer),
+      request: JSON.stringify({ batch: BATCH_SIZE, no_wait: true }),
+      onMessage: (message, ack) => {
         onEntry(entryOf(message, ack));
-        stalled.refresh();
-        if (count % BATCH_SIZE === 0) pull();
-      };
-      const subscription = nc.subscribe(inbox, {
-        callback: (error, message) => {
-          try {
-            if (error === null) onMessage(message);
-            else end(error);
-          } catch (thrown) {
-            end(thrown);
-          }
-        },
-      });
-      connectionLost.catch(end);
-      pull();
+        return ack.consumerSequence % BATCH_SIZE === 0 ? "pull" : "wait";
+      },
+      statuses: { [NO_MESSAGES]: "done" },
+      aborted: connectionLost,
     });
 
   const run = async (filters: readonly [string, string], onEntry: (entry: ScannedEntry) => void): Promise<void> => {
@@ -148,8 +116,4 @@ export function createScanner(
 function entryOf(message: Msg, { streamSequence }: AckInfo): ScannedEntry {
   const { subject, data } = message;
   return { subject, seq: streamSequence, headers: headersOf(message), data };
-}
-
-function incompleteError(operation: string, why: string): CotalError {
-  return notExecuted(ErrorCode.Unavailable, `${operation}: ${why}`, "try again");
 }
