@@ -43,7 +43,10 @@ async function assertLocalDaemonsServe({ state, space }: Target, auth: AuthMode)
   }
 }
 
-/** For daemons that `cotal up` did not start. There may be no delivery service, so its absence is not an error. */
+/**
+ * For daemons that `cotal up` did not start. Every failure of the read is ignored: there may be no delivery service,
+ * and the space has already been created or restored.
+ */
 async function waitBrieflyForDelivery(target: Target): Promise<void> {
   await withClient(target, operatorCredentials(target), ({ reads }) =>
     retry(() => reads.channels(), { timeoutMs: USUAL_WAIT_MS }).catch(() => undefined),
