@@ -17,7 +17,7 @@ import { createMemoryDirectory } from "./test/memory-disk.ts";
 import { TALLY_FILE } from "./test/reporter.ts";
 import { PRINTED_FOLDER, findLeaks } from "./test/secrets.ts";
 import { MEMORY_DISK_PROJECTS, type ProjectName, SUITE_FLAGS, needsDocker, selectProjects } from "./test/suites.ts";
-import { EMPTY_TALLY, type Tally, add, isSuccess, parseTally, tallyLine, withExitCode } from "./test/tally.ts";
+import { EMPTY_TALLY, type Tally, isSuccess, parseTally, summary, withExit, withFailures } from "./test/tally.ts";
 
 const VITEST = join(import.meta.dirname, "..", "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(import.meta.dirname, "test", "reporter.ts");
@@ -38,30 +38,26 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => vitest.kill(signal));
     const { exitCode, signal } = await vitest;
     const reported = existsSync(tallyFile) ? parseTally(readFileSync(tallyFile, "utf8")) : undefined;
-    if (reported === undefined) console.log(`Vitest exited (${exitCode ?? signal}) without reporting results`);
-    const tally = withExitCode(reported, exitCode ?? null);
-    return { ...tally, failed: tally.failed + reportLeaks(outputs) + reportUnrecorded(outputs) };
+    return withFailures(withExit(reported, exitCode ?? signal), [...scanSecrets(outputs), ...auditLedger(outputs)]);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-/** Prints the result of the secret scan and returns the number of findings. */
-function reportLeaks(outputs: string): number {
+/** Prints what the secret scan covered and returns its findings. */
+function scanSecrets(outputs: string): string[] {
   const { leaks, files, known } = findLeaks(outputs);
-  for (const { kind, where } of leaks) console.log(`Secret leaked: ${kind} in ${where}`);
   console.log(`Secret scan: searched ${files} outputs for keys, tokens and ${known} known secrets`);
-  return leaks.length;
+  return leaks.map(({ kind, where }) => `Secret leaked: ${kind} in ${where}`);
 }
 
-/** Prints the result of the credential audit and returns the number of findings. */
-function reportUnrecorded(outputs: string): number {
+/** Prints what the credential audit covered and returns its findings. */
+function auditLedger(outputs: string): string[] {
   const { unrecorded, issued, unchecked } = auditIssued(outputs);
-  for (const credential of unrecorded) console.log(`Credential issued without a ledger row: ${credential}`);
   const note =
     unchecked === 0 ? "" : `, ${unchecked} not checked because their broker had stopped or their row had expired`;
   console.log(`Credential audit: ${issued} issued${note}`);
-  return unrecorded.length;
+  return unrecorded.map((credential) => `Credential issued without a ledger row: ${credential}`);
 }
 
 async function run(args: readonly string[]): Promise<Tally> {
@@ -79,9 +75,9 @@ async function run(args: readonly string[]): Promise<Tally> {
   const others = projects.filter((project) => !needsDocker(project));
   const tally = others.length === 0 ? EMPTY_TALLY : await runVitest(others, vitestArgs);
   console.log(`THE CONTAINER SUITE DID NOT RUN: ${docker.reason}`);
-  return add(tally, { ...EMPTY_TALLY, failed: docker.kind === "broken" ? 1 : 0 });
+  return withFailures(tally, docker.kind === "broken" ? ["the container suite did not run"] : []);
 }
 
 const total = await run(process.argv.slice(2));
 if (!isSuccess(total)) process.exitCode = 1;
-console.log(tallyLine(total));
+console.log(summary(total));

@@ -1,28 +1,46 @@
 /**
- * A Vitest reporter that writes the run's counts to the file named by COTAL_TEST_TALLY.
+ * A Vitest reporter that writes the run's counts and failures to the file named by COTAL_TEST_TALLY.
  *
  * Unlike Vitest's summary, it also counts unfinished tests, failed hooks and imports, and unhandled errors as failures.
  */
 import { writeFileSync } from "node:fs";
-import { type Reporter, type TestModule } from "vitest/node";
+import { stripVTControlCharacters } from "node:util";
+import type { Reporter, SerializedError, TestModule } from "vitest/node";
 import { type Tally, add } from "./tally.ts";
 
 export const TALLY_FILE = "COTAL_TEST_TALLY";
 
+const MAX_REASON_LENGTH = 300;
+
 export default class TallyReporter implements Reporter {
-  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {
+  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const file = process.env[TALLY_FILE];
     if (file === undefined) throw new Error(`${TALLY_FILE} is not set; run npm test`);
-    const total = modules.map(tallyOf).reduce(add, { passed: 0, failed: unhandled.length, skipped: 0 });
-    writeFileSync(file, JSON.stringify(total));
+    const failures = unhandled.map((error) => describeFailure("an unhandled error", error));
+    writeFileSync(file, JSON.stringify(modules.map(tallyOf).reduce(add, { passed: 0, skipped: 0, failures })));
   }
 }
 
 function tallyOf(module: TestModule): Tally {
-  const tests = [...module.children.allTests()].map((test) => test.result().state);
-  const count = (state: string): number => tests.filter((found) => found === state).length;
-  const thrown = [module, ...module.children.allSuites()].filter((suite) => suite.errors().length > 0).length;
-  const failed = count("failed") + count("pending") + thrown;
+  const file = module.relativeModuleId;
+  const count = (state: "passed" | "skipped"): number => [...module.children.allTests(state)].length;
+  const failures = [
+    ...[...module.children.allTests("failed"), ...module.children.allTests("pending")].map((test) =>
+      describeFailure(`${file} > ${test.fullName}`, test.result().errors?.[0]),
+    ),
+    ...[module, ...module.children.allSuites()]
+      .filter((suite) => suite.errors().length > 0)
+      .map((suite) => describeFailure(file, suite.errors()[0])),
+  ];
   // A file can fail without any of its tests or hooks failing.
-  return { passed: count("passed"), failed: failed || (module.ok() ? 0 : 1), skipped: count("skipped") };
+  if (failures.length === 0 && !module.ok()) failures.push(describeFailure(file, undefined));
+  return { passed: count("passed"), skipped: count("skipped"), failures };
+}
+
+/** One line, with the error's message and the test code that it came from. */
+function describeFailure(what: string, error: SerializedError | undefined): string {
+  const reason = (error?.message ?? "did not finish").slice(0, MAX_REASON_LENGTH);
+  const place = /[\w.-]+\.test\.ts:\d+/.exec(error?.stack ?? "")?.[0];
+  const line = `${what}: ${reason}${place === undefined ? "" : ` (${place})`}`;
+  return stripVTControlCharacters(line).replaceAll(/\s+/g, " ");
 }

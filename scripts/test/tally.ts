@@ -1,37 +1,44 @@
-/** The counts of a test run and its summary line. */
+/** The result of a test run and its summary. */
+import { z } from "zod";
 
-export type Tally = { readonly passed: number; readonly failed: number; readonly skipped: number };
+const TALLY = z.object({
+  passed: z.number(),
+  skipped: z.number(),
+  /** One line about each failure. */
+  failures: z.array(z.string()),
+});
 
-export const EMPTY_TALLY: Tally = { passed: 0, failed: 0, skipped: 0 };
+export type Tally = z.infer<typeof TALLY>;
 
-export function tallyLine({ passed, failed, skipped }: Tally): string {
-  return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`;
+export const EMPTY_TALLY: Tally = { passed: 0, skipped: 0, failures: [] };
+
+/** A line for each failure, then the counts. `.ci/run` reads both. */
+export function summary({ passed, skipped, failures }: Tally): string {
+  const counts = `${passed} passed, ${failures.length} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`;
+  return [...failures.map((failure) => `Failed: ${failure}`), counts].join("\n");
 }
 
 export function add(a: Tally, b: Tally): Tally {
-  return { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
+  return { passed: a.passed + b.passed, skipped: a.skipped + b.skipped, failures: [...a.failures, ...b.failures] };
+}
+
+export function withFailures(tally: Tally, failures: string[]): Tally {
+  return add(tally, { ...EMPTY_TALLY, failures });
 }
 
 /** A run without any test is not a success. */
-export function isSuccess({ passed, failed }: Tally): boolean {
-  return passed > 0 && failed === 0;
+export function isSuccess({ passed, failures }: Tally): boolean {
+  return passed > 0 && failures.length === 0;
 }
 
-/** Adds one failure if Vitest reported nothing, or reported success and still exited with an error. */
-export function withExitCode(reported: Tally | undefined, exitCode: number | null): Tally {
-  const tally = reported ?? EMPTY_TALLY;
-  const explained = reported !== undefined && (exitCode === 0 || !isSuccess(tally));
-  return explained ? tally : { ...tally, failed: tally.failed + 1 };
+/** Adds a failure if Vitest reported nothing, or reported success and still exited with an error. */
+export function withExit(reported: Tally | undefined, exit: number | string | undefined): Tally {
+  if (reported === undefined) return withFailures(EMPTY_TALLY, [`Vitest exited (${exit}) without reporting results`]);
+  if (exit === 0 || !isSuccess(reported)) return reported;
+  return withFailures(reported, [`Vitest exited (${exit}) although every test passed`]);
 }
 
 /** Parses the file that the reporter wrote. */
 export function parseTally(text: string): Tally {
-  const value: unknown = JSON.parse(text);
-  if (typeof value !== "object" || value === null) throw new Error("not a tally");
-  const count = (name: string): number => {
-    const found: unknown = Reflect.get(value, name);
-    if (typeof found !== "number") throw new Error(`the tally has no "${name}" count`);
-    return found;
-  };
-  return { passed: count("passed"), failed: count("failed"), skipped: count("skipped") };
+  return TALLY.parse(JSON.parse(text));
 }

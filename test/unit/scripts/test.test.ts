@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { PRINTED_FOLDER } from "../../../scripts/test/secrets.ts";
 import { projects } from "../../../scripts/test/suites.ts";
-import { parseTally, withExitCode, tallyLine } from "../../../scripts/test/tally.ts";
+import { parseTally, summary, withExit } from "../../../scripts/test/tally.ts";
 import { newKey } from "../../../shared/trust/keys.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
@@ -50,15 +50,29 @@ describe("npm test", () => {
   });
 
   test.each([
-    ["a failed test", `test("a", () => { expect(1).toBe(2); });`],
-    ["a file that doesn't load", `import "./gone.ts";`],
-    ["a hook that throws", `describe("d", () => { beforeAll(() => { throw new Error("x"); }); });`],
-    ["a file without a test", `export {};`],
-    ["an unhandled error", `test.skip("a", () => {}); void Promise.reject(new Error("x"));`],
-    ["a worker that dies", `process.kill(process.pid, "SIGKILL");`],
-  ])("counts %s", (_what, text) => {
-    const { last, exitCode } = run(project({ "test/bad.test.ts": text, "test/good.test.ts": `test("a", () => {});` }));
+    [
+      "a failed test",
+      `describe("d", () => test("a", () => { throw new Error("one\\ntwo"); }));`,
+      /^Failed: test\/bad.test.ts > d > a: one two \(bad.test.ts:2\)$/m,
+    ],
+    ["a file that doesn't load", `import "./gone.ts";`, /^Failed: test\/bad.test.ts: .*gone.ts/m],
+    [
+      "a hook that throws",
+      `describe("d", () => { beforeAll(() => { throw new Error("x"); }); test("a", () => {}); });`,
+      /^Failed: test\/bad.test.ts: x /m,
+    ],
+    ["a file without a test", `export {};`, /^Failed: test\/bad.test.ts: No test suite/m],
+    [
+      "an unhandled error",
+      `test.skip("a", () => {}); void Promise.reject(new Error("x"));`,
+      /^Failed: an unhandled error: x /m,
+    ],
+    ["a worker that dies", `process.kill(process.pid, "SIGKILL");`, /^Failed: an unhandled error: .*[Ww]orker/m],
+  ])("counts and describes %s", (_what, source, description) => {
+    const files = { "test/bad.test.ts": source, "test/good.test.ts": `test("a", () => {});` };
+    const { last, exitCode, text } = run(project(files));
     expect(last).toMatch(/^1 passed, [1-9]\d* failed(?:, \d+ skipped)?$/);
+    expect(text).toMatch(description);
     expect(exitCode).toBe(1);
   });
 
@@ -93,26 +107,25 @@ describe("npm test", () => {
   });
 });
 
-describe("the summary line", () => {
+describe("the summary", () => {
+  const good = { passed: 2, skipped: 0, failures: [] };
+  const bad = { passed: 2, skipped: 3, failures: ["a"] };
+
   test("adds a failure for an exit that the counts do not explain", () => {
-    const good = { passed: 2, failed: 0, skipped: 0 };
-    const bad = { passed: 2, failed: 1, skipped: 0 };
-    expect(withExitCode(good, 0)).toEqual(good);
-    expect(withExitCode(good, 1)).toEqual(bad);
-    expect(withExitCode(good, null)).toEqual(bad);
-    expect(withExitCode(bad, 1)).toEqual(bad);
-    expect(withExitCode(undefined, 0)).toEqual({ passed: 0, failed: 1, skipped: 0 });
+    expect(withExit(good, 0)).toEqual(good);
+    expect(withExit(good, 1).failures).toEqual(["Vitest exited (1) although every test passed"]);
+    expect(withExit(good, "SIGKILL").failures).toHaveLength(1);
+    expect(withExit(bad, 1)).toEqual(bad);
+    expect(withExit(undefined, 0).failures).toEqual(["Vitest exited (0) without reporting results"]);
   });
 
-  test("round-trips, and other lines do not parse", () => {
-    const tally = { passed: 1, failed: 2, skipped: 3 };
-    expect(parseTally(JSON.stringify(tally))).toEqual(tally);
-    expect(() => parseTally(`{"passed":1,"failed":"0","skipped":0}`)).toThrow(/failed/);
-    expect(() => parseTally("1")).toThrow("not a tally");
+  test("round-trips, and other text does not parse", () => {
+    expect(parseTally(JSON.stringify(bad))).toEqual(bad);
+    expect(() => parseTally(`{"passed":1,"skipped":0}`)).toThrow(/failures/);
   });
 
-  test("names skipped tests only where there are any", () => {
-    expect(tallyLine({ passed: 1, failed: 0, skipped: 0 })).toBe("1 passed, 0 failed");
-    expect(tallyLine({ passed: 1, failed: 0, skipped: 2 })).toBe("1 passed, 0 failed, 2 skipped");
+  test("lists failures before the counts, and names skipped tests only where there are any", () => {
+    expect(summary(good)).toBe("2 passed, 0 failed");
+    expect(summary(bad)).toBe("Failed: a\n2 passed, 1 failed, 3 skipped");
   });
 });
