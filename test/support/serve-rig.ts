@@ -160,7 +160,7 @@ export type Request = {
   readonly headers?: readonly string[];
   /** The transport's own reply subject. */
   readonly replyTo?: string;
-  /** The number of replies to wait for. */
+  /** The exact number of replies to expect. Extra replies are collected too. By default the first reply is enough. */
   readonly answers?: number;
 };
 
@@ -180,28 +180,31 @@ export function bodyOf(command: string, caller: Caller = legacy): Record<string,
   };
 }
 
-/** How long to wait before concluding that there is no reply. */
+/** How long to listen for replies that should not come. Expected replies have the test's whole timeout. */
 const SILENCE_MS = 400;
 
 /** Publishes one request and returns all replies. */
 export async function ask(nc: NatsConnection, command: string, request: Request = {}): Promise<ReceivedReply[]> {
-  const { over = {}, caller = legacy, answers = 1 } = request;
+  const { over = {}, caller = legacy, answers } = request;
   const nonce = generateNonce(randomBytes);
   const address = { route: "one", endpoint: ENDPOINT, command, ...request.at } as CallAddress;
-  const sub = nc.subscribe(rails.replyTo(caller, nonce), { max: answers });
+  const sub = nc.subscribe(rails.replyTo(caller, nonce), answers === undefined ? { max: 1 } : {});
   const sent = headers();
   for (const name of request.headers ?? []) sent.set(name, "");
   nc.publish(rails.request(address, caller, nonce), JSON.stringify({ ...bodyOf(command, caller), ...over }), {
     ...(request.headers === undefined ? {} : { headers: sent }),
     ...(request.replyTo === undefined ? {} : { reply: request.replyTo }),
   });
-  const timer = setTimeout(() => sub.unsubscribe(), SILENCE_MS);
   const heard: ReceivedReply[] = [];
+  const stopIfComplete = (): void => {
+    if (heard.length === answers) setTimeout(() => sub.unsubscribe(), SILENCE_MS);
+  };
+  stopIfComplete();
   for await (const message of sub) {
     const by = parseReplySubject(message.subject);
     if (by !== undefined) heard.push({ by, reply: EndpointReply.parse(message.json()) });
+    stopIfComplete();
   }
-  clearTimeout(timer);
   return heard;
 }
 

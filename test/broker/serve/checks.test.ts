@@ -59,6 +59,7 @@ afterAll(async () => {
   await broker.stop();
 });
 
+const results = (): string[] => desk.events.map(({ result }) => result);
 const toInstance = (of: Desk = desk): Partial<CallAddress> => ({ route: Route.Inst, instanceId: of.instanceId });
 const places: readonly (readonly [string, () => Partial<CallAddress>])[] = [
   ["one", () => ({ route: Route.One })],
@@ -165,7 +166,7 @@ describe("digests", () => {
 
   test("does not subscribe to undeclared or inherited command names", async () => {
     for (const command of ["nothing", "cancel", "constructor"]) {
-      expect(await verdict(requester.nc, command, {})).toBe("silence");
+      expect(await verdict(requester.nc, command, { answers: 0 })).toBe("silence");
     }
     expect(desk.events).toEqual([]);
   });
@@ -250,7 +251,7 @@ describe("routes and rails", () => {
     for (const [, caller] of callers) {
       for (const one of both) Object.assign(one.counts, NOTHING);
       const asked = await Promise.all(
-        Array.from({ length: 40 }, () => ask(requester.nc, "put", { caller, answers: 2 })),
+        Array.from({ length: 40 }, () => ask(requester.nc, "put", { caller, answers: 1 })),
       );
       expect(asked.map(({ length }) => length)).toEqual(asked.map(() => 1));
       expect(both.reduce((sum, { counts }) => sum + counts.put, 0)).toBe(40);
@@ -260,7 +261,7 @@ describe("routes and rails", () => {
         both.map(({ instanceId }) => instanceId).toSorted(),
       );
       for (const one of both) {
-        const heard = await ask(requester.nc, "put", { caller, at: toInstance(one), answers: 2 });
+        const heard = await ask(requester.nc, "put", { caller, at: toInstance(one), answers: 1 });
         expect(heard.map(({ by }) => by.instanceId)).toEqual([one.instanceId]);
       }
     }
@@ -273,10 +274,12 @@ describe("routes and rails", () => {
     "W133.12 every provenance header is dropped unread on $rail $route, in any case and empty",
     async ({ at, caller }) => {
       const heard = await Promise.all(
-        headerCases.map((name) => ask(requester.nc, "put", { at: at(), caller, headers: [name], over: { v: 2 } })),
+        headerCases.map((name) =>
+          ask(requester.nc, "put", { at: at(), caller, headers: [name], over: { v: 2 }, answers: 0 }),
+        ),
       );
       expect(heard.flat()).toEqual([]);
-      expect(desk.events.map(({ result }) => result)).toEqual(headerCases.map(() => "dropped"));
+      await expect.poll(results).toEqual(headerCases.map(() => "dropped"));
       expect(desk.counts).toEqual(NOTHING);
       expect(await verdict(requester.nc, "put", { at: at(), caller, headers: ["X-Other"] })).toBe("ok");
     },
@@ -319,12 +322,15 @@ describe("arguments and replies", () => {
 
   test("W133.08 a cast runs and gets no reply", async () => {
     const cast = { replyExpected: false, deadlineMs: undefined };
-    expect(await verdict(requester.nc, "end", { over: { ...cast, args: { how: "with a fault" } } })).toBe("silence");
-    expect(await verdict(requester.nc, "put", { over: cast })).toBe("silence");
-    expect(await verdict(requester.nc, "put", { over: { ...cast, op: { endpoint: ENDPOINT, command: "put" } } })).toBe(
-      "silence",
-    );
-    expect(desk.events.map(({ result }) => result)).toEqual(["internal", "ok", "contract-mismatch"]);
+    for (const [command, over, result] of [
+      ["end", { args: { how: "with a fault" } }, "internal"],
+      ["put", {}, "ok"],
+      ["put", { op: { endpoint: ENDPOINT, command: "put" } }, "contract-mismatch"],
+    ] as const) {
+      expect(await verdict(requester.nc, command, { over: { ...cast, ...over }, answers: 0 })).toBe("silence");
+      await expect.poll(results).toEqual([result]);
+      desk.events.length = 0;
+    }
     expect(desk.counts).toEqual({ ...NOTHING, put: 1, end: 1 });
   });
 });

@@ -159,7 +159,7 @@ describe("invalid endpoints", () => {
         next: "fix its contract or handlers, then restart it",
       });
       expect(server.nc.stats().outMsgs).toBe(before);
-      expect(await verdict(requester.nc, "odd")).toBe("silence");
+      expect(await verdict(requester.nc, "odd", { answers: 0 })).toBe("silence");
     },
   );
 
