@@ -4,6 +4,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, test, vi } from "vitest";
+import { runningPlane } from "../../launcher/plane-record.ts";
 import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { ctrlC, planeRig } from "../support/plane-rig.ts";
@@ -103,6 +104,8 @@ describe("startup and shutdown", () => {
     const running = await rig.foreground();
     process.kill(rig.plane.pid("provisioner"), "SIGSTOP");
     ctrlC(running);
+    // Signals that the launcher handles within half a second count as one, so wait until it has handled the first.
+    await expect.poll(() => runningPlane(rig.state)?.phase).toBe("stopping");
     await sleep(800);
     expect(running.process.exitCode).toBeNull();
     ctrlC(running);

@@ -8,7 +8,7 @@ import { resolveTarget } from "../../cli/connection/target.ts";
 import { findRecipient } from "../../cli/messaging/recipient.ts";
 import { createOutput } from "../../cli/output/output.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/client/index.ts";
-import { type TestPlane, matching, startPlane } from "../support/cli.ts";
+import { type TestPlane, eventually, matching, startPlane } from "../support/cli.ts";
 import { take } from "../support/sessions.ts";
 
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -45,7 +45,12 @@ async function checkSendResults(): Promise<void> {
   const output = (command: string, to: string) => async () => (await plane.run(command, to, "hi", "--as", "alice")).out;
   await expect.poll(output("dm", "bob"), POLL).toMatch(/^Sent to bob \(id \w+\)\. The recipient is online/);
   await bob.drain();
-  expect(await plane.json("dm", "bob", "hi", "--as", "alice")).toMatchObject([{ audience: { state: "offline" } }]);
+  // A slow lookup is reported as unknown. The first definite answer must be offline.
+  const sent = await eventually(
+    () => plane.json("dm", "bob", "hi", "--as", "alice"),
+    (items) => !JSON.stringify(items).includes('"state":"unknown"'),
+  );
+  expect(sent).toMatchObject([{ audience: { state: "offline" } }]);
   await expect.poll(output("send", "empty"), POLL).toMatch(/^Sent to #empty \(id \w+\)\. No one else has joined/);
   await expect.poll(output("ask", "idle"), POLL).toMatch(/^Sent to role idle \(request \d+, id \w+\)\. No one holds/);
 }
@@ -138,9 +143,11 @@ describe("an open space", () => {
     const alice = await sessionOf("alice");
     await sessionOf("worker", { role: "build" });
     await expect.poll(() => alice.audience({ kind: "ask", role: "build" }), POLL).toEqual({ state: "online" });
-    expect(await alice.audience({ kind: "chat", channel: "general" })).toEqual({
-      state: "unknown",
-      reason: "live-only",
-    });
+    await expect
+      .poll(() => alice.audience({ kind: "chat", channel: "general" }), POLL)
+      .toEqual({
+        state: "unknown",
+        reason: "live-only",
+      });
   });
 });

@@ -15,6 +15,7 @@ import { ChatHolderRow, chatKey } from "../../../shared/protocol/ledger/chat-row
 import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";
+import { until } from "../../support/until.ts";
 import type { OpenChatInput } from "../../../services/auth/plane/remote-plane.ts";
 
 const MINUTE = 60_000;
@@ -233,7 +234,7 @@ describe("W10.30 cost of a pass", () => {
     clock.now += 600_000;
     // The pass finishes although every retirement is blocked.
     await sweep.pass();
-    await vi.waitUntil(() => running === MAX_ENDS);
+    await until("the limit of running retirements is reached", () => running === MAX_ENDS);
     await sweep.pass();
     await sweep.pass();
     await new Promise((resolve) => setTimeout(resolve, 20));
@@ -241,7 +242,7 @@ describe("W10.30 cost of a pass", () => {
     await release();
     for (const want of [4, 3]) {
       await sweep.pass();
-      await vi.waitUntil(() => running === want);
+      await until(`${want} retirements are running`, () => running === want);
       await release();
     }
     expect(most).toBe(MAX_ENDS);
@@ -260,7 +261,7 @@ describe("W10.30 cost of a pass", () => {
     clock.now += 600_000;
     for (let pass = 0; pass < 3; pass += 1) {
       await sweep.pass();
-      await vi.waitUntil(() => begun.length > 0);
+      await until("the retirement begins", () => begun.length > 0);
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     expect(begun).toHaveLength(1);

@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process";
 import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { decodeJwt } from "jose";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { loginPath, readLogin, writeLogin } from "../../../cli/auth/login-file.ts";
 import { withLoginLock } from "../../../cli/auth/login-lock.ts";
@@ -59,7 +60,7 @@ const OVER = { code: ErrorCode.Unauthenticated, next: "sign in again: cotal logi
 describe("timing", () => {
   test("a token becomes due at a fixed point between 60 and 75 % of its lifetime", () => {
     const token = unsignedToken("x", 0, 1000);
-    const now = Math.floor(Date.now() / 1000) * 1000;
+    const now = Number(decodeJwt(token).iat) * 1000;
     const dueAt = (random: number): number => {
       let seconds = 0;
       while (!isDue(token, random, now + seconds * 1000)) seconds += 1;

@@ -3,7 +3,7 @@ import { request } from "node:http";
 import { text as readText } from "node:stream/consumers";
 import { ResponseBodyError } from "openid-client";
 import { SignJWT, createLocalJWKSet, importJWK } from "jose";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { findOpener } from "../../../cli/oidc/open-browser.ts";
 import { signInByBrowser } from "../../../cli/oidc/browser.ts";
 import { signInByDevice } from "../../../cli/oidc/device.ts";
@@ -313,6 +313,10 @@ describe("an ID token", () => {
     new SignJWT({ ...right, ...claims }).setProtectedHeader({ alg, kid }).sign(await importJWK(key, alg));
   const check = (token: string, expected = { nonce: "n" } as object): Promise<void> =>
     checkIdToken(token, where, keys, expected);
+
+  // `now` is read when the file loads, which can be long before these tests run.
+  beforeEach(() => void vi.useFakeTimers({ toFake: ["Date"], now: now * 1000 }));
+  afterEach(() => void vi.useRealTimers());
 
   test("is accepted with a matching issuer, client and nonce", async () => {
     expect(kty).toBe("RSA");

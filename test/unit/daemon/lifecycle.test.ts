@@ -140,7 +140,7 @@ describe("A.01 A.02 graceful shutdown", () => {
   });
 
   test("while it drains it is not ready any more", async () => {
-    const life = start("stuck", { COTAL_DRAIN_MS: "5000" });
+    const life = start("stuck", { COTAL_DRAIN_MS: "600000" });
     const { health } = await life.told("ready");
     life.child.kill("SIGTERM");
     await life.saw("intake stopped");

@@ -1,6 +1,6 @@
 /** Daemon utilities: backoff, resource cleanup, drain phases and exit codes. */
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createBackoff } from "../../../shared/async/backoff.ts";
 import { drainPhases } from "../../../shared/daemon/drain.ts";
 import { EXIT_CODES, ExitCode, exitCodeOf } from "../../../shared/daemon/exit-codes.ts";
@@ -149,22 +149,25 @@ describe("the phases of a drain", () => {
   });
 
   test("hung work leaves time to close connections", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+    onTestFinished(() => void vi.useRealTimers());
     let closed = false;
-    const failures = await drainPhases(
+    const draining = drainPhases(
       [
         { name: "work", until: "work", run: () => new Promise(() => undefined) },
         {
           name: "connections",
           until: "end",
           run: async (giveUp) => {
-            await new Promise((turn) => setImmediate(turn));
+            await new Promise((resolve) => setTimeout(resolve, 50));
             closed = !giveUp.aborted;
           },
         },
       ],
       { drainMs: 500, now: () => performance.now(), log },
     );
-    expect(failures).toMatchObject([{ phase: "work", cause: { code: "deadline-exceeded" } }]);
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(await draining).toMatchObject([{ phase: "work", cause: { code: "deadline-exceeded" } }]);
     expect(closed).toBe(true);
   });
 

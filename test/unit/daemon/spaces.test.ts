@@ -144,7 +144,7 @@ describe("a space that is served", () => {
             },
           }),
         ),
-      { renewEvery: { ms: 300, retryMs: 1 } },
+      { renewEvery: { ms: 60_000, retryMs: 1 } },
     );
     await until(() => tries === 3 && spaces.check("loop:space:main")?.ok === true);
     expect(details[1]).toMatchObject({

@@ -1,12 +1,13 @@
 /** Retirement through both entry points (§13.1), on an in-memory ledger. */
 import { setImmediate } from "node:timers/promises";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
 import { tryActorRetirement, finishActorRetirement } from "../../../services/auth/plane/retire.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
+import { until } from "../../support/until.ts";
 
 const alice = { owner: OWNER, actor: "alice" };
 
@@ -27,7 +28,7 @@ test("W131.14 concurrent requests through both entry points share one operation,
     },
   });
   const first = authority.retire(alice, uid);
-  await vi.waitUntil(() => looks.length === 1);
+  await until("the connection check begins", () => looks.length === 1);
   // It is waiting for the connection check. One event loop turn lets the others run as far as they can.
   const others = [authority.retire(alice, uid), authority.retireRevoked(alice, uid)];
   await setImmediate();
