@@ -11,6 +11,9 @@ import { failure } from "../support/refusal.ts";
 import { type Sessions, type TestSession, sessionsOf, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 const names = spaceNames("main");
 const subjects = spaceSubjects("main");
 const RAW_NKEY = "UAQGWOEVJKMIO4WXSYOTLARXYOZTCXFK67JASEH6AFFFYK6FOPSKQCAD";
@@ -54,7 +57,7 @@ const message = (from: TestSession, over: object): string =>
   });
 
 async function consumer(of: TestSession): Promise<{ num_ack_pending: number; num_pending: number }> {
-  const info = await store.request(jsApi.consumerInfo(names.dm, dmDurable(of.me.principal, of.me.uid)));
+  const info = await store.request(jsApi.consumerInfo(names.dm, dmDurable(of.me.principal, of.me.uid)), "", PATIENT);
   return info.json();
 }
 
@@ -69,7 +72,11 @@ test("W12.01 duty 1: one principal is sender, from.id, presence key and the name
     .toMatchObject({
       id: alice.me.id,
     });
-  const consumers = await store.request(jsApi.consumerInfo(names.dm, dmDurable(alice.me.principal, alice.me.uid)));
+  const consumers = await store.request(
+    jsApi.consumerInfo(names.dm, dmDurable(alice.me.principal, alice.me.uid)),
+    "",
+    PATIENT,
+  );
   expect(consumers.json()).toMatchObject({ stream_name: names.dm });
 });
 
@@ -105,7 +112,7 @@ test("W12.01 duty 5: drops a forged from.id or invalid owner", async () => {
   const forger = await sessions.minted({ actor: `honest_${turn}` });
   const raw = await space.mint({ actor: `raw_${turn}` });
   const own = await space.connect(raw);
-  await own.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, {}));
+  await own.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, {}), PATIENT);
   store.publish(`${subjects.prefix}.inst.${bob.me.id}.${RAW_NKEY}.team`, message(alice, {}));
   await forger.dm(bob.me.id, "the honest one");
   const [item] = await take(bob, 1);
@@ -117,7 +124,7 @@ test("W12.01 duty 6: a direct message that calls itself a channel post is a dire
   const raw = await space.mint({ actor: `kind_${turn}` });
   const nc = await space.connect(raw);
   const claim = { from: { id: dotForm(raw.view.principal), name: "k" }, to: undefined, channel: "team.backend" };
-  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, claim));
+  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, claim), PATIENT);
   const [item] = await take(bob, 1);
   expect(item?.kind).toBe("dm");
 });
@@ -125,7 +132,7 @@ test("W12.01 duty 6: a direct message that calls itself a channel post is a dire
 test("W12.01 duty 7: acknowledged once handled; a permanent anomaly is terminated", async () => {
   const raw = await space.mint({ actor: `poison_${turn}` });
   const nc = await space.connect(raw);
-  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), "{ not json");
+  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), "{ not json", PATIENT);
   await alice.dm(bob.me.id, "held");
   const inbox = bob.inbox();
   const { value } = await inbox.next();
@@ -166,6 +173,7 @@ test("W12.01 duty 10: unknown fields are ignored, at every level", async () => {
   await nc.request(
     subjects.inst(bob.me.principal, raw.view.principal),
     message(alice, { from, parts, later: { a: 1 } }),
+    PATIENT,
   );
   expect((await take(bob, 1))[0]?.text).toBe("from later");
 });
@@ -182,8 +190,8 @@ test("W12.01 duty 12: deduplicates by sender and non-empty id", async () => {
   const nc = await space.connect(raw);
   const from = { id: dotForm(raw.view.principal), name: "c" };
   const to = subjects.inst(bob.me.principal, raw.view.principal);
-  for (const id of ["same", "same", "", ""]) await nc.request(to, message(alice, { id, from }));
-  await nc.request(to, message(alice, { id: "end", from }));
+  for (const id of ["same", "same", "", ""]) await nc.request(to, message(alice, { id, from }), PATIENT);
+  await nc.request(to, message(alice, { id: "end", from }), PATIENT);
   const items = await take(bob, 4);
   expect(items.map(({ id }) => id)).toEqual(["same", "", "", "end"]);
 });

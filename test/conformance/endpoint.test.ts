@@ -93,16 +93,17 @@ const valid = (): Record<string, unknown> => ({
 });
 const SUBJECT = `cotal.main.ep.one.${AT}.note.self`;
 
-/** Sends a request as carol. Returns `undefined` on timeout. */
+/** Sends a request as carol. The answer is `undefined` if none comes within `waitMs`. */
 async function sent(
   body: object,
   more: { readonly reply?: string; readonly headers?: Readonly<Record<string, string>> } = {},
+  waitMs = 20_000,
 ) {
   const nonce = nonceOf();
   const reply = `cotal.main.ep.reply.${AT}.*.*.${tripleOf(carol)}.${nonce}`;
   const sub = raw.subscribe(reply, { max: 1 });
   raw.publish(`${SUBJECT}.${tripleOf(carol)}.${nonce}`, JSON.stringify(body), publishOptions(more));
-  const timer = setTimeout(() => sub.unsubscribe(), 1000);
+  const timer = setTimeout(() => sub.unsubscribe(), waitMs);
   let answer: { readonly subject: string; readonly body: Record<string, unknown> } | undefined;
   for await (const message of sub) answer = { subject: message.subject, body: message.json() };
   clearTimeout(timer);
@@ -207,7 +208,7 @@ describe("PI.07 an endpoint", () => {
 
   test("PI.07 W133.12 discards a stored copy unread", async () => {
     const names = ["Nats-Stream", "nats-subject", "NATS-SEQUENCE", "Nats-Time-Stamp"];
-    const heard = await Promise.all(names.map((name) => sent(valid(), { headers: { [name]: "" } })));
+    const heard = await Promise.all(names.map((name) => sent(valid(), { headers: { [name]: "" } }, 1000)));
     expect(heard.map(({ answer }) => answer)).toEqual(names.map(() => undefined));
     await expectNothingDone();
   });
@@ -284,6 +285,8 @@ describe("PI.07 a caller", () => {
       { target: { mode: "self" }, retry: true, deadlineMs: 1500 },
     );
     expect(await failure(call)).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+    await until("the request was seen", () => requests().length > 0);
+    await root.flush();
     expect(requests()).toHaveLength(1);
     echo.kill("SIGCONT");
     noted += 1;

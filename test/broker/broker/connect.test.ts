@@ -36,8 +36,7 @@ async function open(options: Partial<ConnectOptions> & { readonly servers: reado
     name: "test",
     inboxPrefix: "_INBOX_test_1",
     reconnect: { kind: "endless", baseMs: 20, capMs: 200 },
-    pingMs: 200,
-    timeoutMs: 1000,
+    timeoutMs: 10_000,
     onStatus: (status) => seen.push(status),
     ...options,
   });
@@ -65,6 +64,7 @@ describe("broker outages", () => {
     await server.kill();
     await expect.poll(() => link.isUp(), SOON).toBe(false);
     expect(await failure(link.up(50))).toMatchObject({ code: "unavailable", outcome: "not-executed" });
+    await expect.poll(types, SOON).toContain("retrying");
     await server.restart();
     await link.up(20_000);
     expect(await echoes(link)).toBe("hi");
@@ -90,24 +90,26 @@ describe("broker outages", () => {
 
   test("detects a frozen broker and reconnects when it resumes", async () => {
     const server = await broker();
-    const { link, types } = await open({ servers: [server.url] });
+    const { link, types } = await open({ servers: [server.url], pingMs: 200 });
     server.freeze();
     await expect.poll(() => link.isUp(), SOON).toBe(false);
     expect(types()[0]).toBe("down");
     server.thaw();
     await link.up(20_000);
-    expect(await echoes(link)).toBe("hi");
+    // With pings this frequent, a pause on a busy machine counts as another outage.
+    await expect.poll(() => echoes(link), SOON).toBe("hi");
   });
 
   test("an unlimited policy waits for the broker to start", async () => {
     const server = await broker();
     await server.kill();
-    const opening = open({ servers: [server.url] });
+    const types: string[] = [];
+    const opening = open({ servers: [server.url], onStatus: ({ type }) => types.push(type) });
     await sleep(300);
+    await expect.poll(() => types, SOON).toContain("retrying");
     await server.restart();
-    const { link, types } = await opening;
+    const { link } = await opening;
     expect(link.isUp()).toBe(true);
-    expect(types()).toContain("retrying");
   });
 
   test("a bounded policy gives up after its attempts, and says what it could not reach", async () => {

@@ -10,6 +10,9 @@ import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 const SUBJECT = "cotal.s.dlv.u_x.bob.";
 let broker: TestBroker;
 let nc: NatsConnection;
@@ -41,7 +44,7 @@ async function member() {
   const spec = dlvConsumer("s", { owner: "u_x", actor: "bob" }, uid);
   await ensureConsumer(nc, spec);
   return {
-    put: async () => ((await nc.request(`${SUBJECT}${uid}`, "copy")).json() as { seq: number }).seq,
+    put: async () => ((await nc.request(`${SUBJECT}${uid}`, "copy", PATIENT)).json() as { seq: number }).seq,
     pull: () => pull(spec.name),
     state: async (): Promise<DurableState> => {
       const state = await durableState(nc, "DLV_s", spec.name);

@@ -20,6 +20,9 @@ import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 const UID = "abcdefghijklmnopqrstuvwx23";
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
 
@@ -47,7 +50,7 @@ afterAll(async () => {
 
 /** A raw API request, past the code under test. */
 async function api(subject: string, body: object | "" = ""): Promise<Record<string, unknown>> {
-  const answer = await one.nc.request(`$JS.API.${subject}`, body === "" ? "" : JSON.stringify(body));
+  const answer = await one.nc.request(`$JS.API.${subject}`, body === "" ? "" : JSON.stringify(body), PATIENT);
   return answer.json<Record<string, unknown>>();
 }
 
@@ -165,7 +168,7 @@ describe("streams", () => {
     ["KV_cotal_auth_deny", "$KV.cotal_auth_deny.natkey.a"],
   ])("PH.05: neither a purge nor a delete reaches a row of %s", async (stream, subject) => {
     await ensureStreams(one.nc, specsOf("deny"));
-    const { seq } = (await one.nc.request(subject, "fact")).json<{ seq: number }>();
+    const { seq } = (await one.nc.request(subject, "fact", PATIENT)).json<{ seq: number }>();
     expect(await api(`STREAM.PURGE.${stream}`, {})).toMatchObject({ error: { err_code: 10110 } });
     expect(await api(`STREAM.MSG.DELETE.${stream}`, { seq })).toMatchObject({ error: { err_code: 10057 } });
     const unlocked = { ...(await configOf(stream)), deny_delete: false, deny_purge: false };
@@ -177,16 +180,18 @@ describe("streams", () => {
     await ensureStreams(one.nc, specsOf("deny"));
     const [stream, subject] = ["KV_cotal_auth_deny", "$KV.cotal_auth_deny.natkey.x"];
     const others = (await streamState(one.nc, stream)).messages;
-    const { seq } = (await one.nc.request(subject, "old")).json<{ seq: number }>();
-    await one.nc.request(subject, "renewed");
+    const { seq } = (await one.nc.request(subject, "old", PATIENT)).json<{ seq: number }>();
+    await one.nc.request(subject, "renewed", PATIENT);
     const writer = createWriter({ nc: one.nc });
-    const marker = { headers: { "KV-Operation": "PURGE", "Nats-TTL": "1" } };
-    const late = await failure(writer.cas(stream, subject, new Uint8Array(), seq, marker));
+    const marker = (ttl: string) => ({ headers: { "KV-Operation": "PURGE", "Nats-TTL": ttl } });
+    const late = await failure(writer.cas(stream, subject, new Uint8Array(), seq, marker("600")));
     expect(late).toMatchObject({ code: "conflict" });
-    await writer.cas(stream, subject, new Uint8Array(), seq + 1, marker);
+    await writer.cas(stream, subject, new Uint8Array(), seq + 1, marker("600"));
     expect((await streamState(one.nc, stream)).messages).toBe(others + 1);
-    // The marker blocks creates. Once it expires, one writer wins.
+    // The marker blocks creates.
     expect(await failure(writer.create(stream, subject, new Uint8Array([1])))).toMatchObject({ code: "conflict" });
+    // A short-lived marker replaces it. Once that expires, one writer wins.
+    await writer.cas(stream, subject, new Uint8Array(), seq + 2, marker("1"));
     await expect.poll(async () => (await streamState(one.nc, stream)).messages, { timeout: 10_000 }).toBe(others);
     const again = await Promise.allSettled(
       Array.from({ length: 8 }, () => writer.create(stream, subject, new Uint8Array([1]))),
@@ -211,8 +216,8 @@ describe("streams", () => {
 
   test("PH.02: EPC keeps the first artifact written for a digest", async () => {
     await ensureStreams(one.nc, specsOf("deny"));
-    await one.nc.request("cotal.deny.epc.bb", "first");
-    const again = (await one.nc.request("cotal.deny.epc.bb", "second")).json<Record<string, unknown>>();
+    await one.nc.request("cotal.deny.epc.bb", "first", PATIENT);
+    const again = (await one.nc.request("cotal.deny.epc.bb", "second", PATIENT)).json<Record<string, unknown>>();
     expect(again).toHaveProperty("error");
     const stored = await api("STREAM.MSG.GET.EPC_deny", { last_by_subj: "cotal.deny.epc.bb" });
     expect(stored).toMatchObject({ message: { data: btoa("first") } });
@@ -232,7 +237,7 @@ describe("streams", () => {
       for (const [name, value] of hostile) {
         const sent = headers();
         sent.set(name, value);
-        const ack = (await one.nc.request(`cotal.headers.${subject}`, "x", { headers: sent, timeout: 2000 })).json<
+        const ack = (await one.nc.request(`cotal.headers.${subject}`, "x", { headers: sent, timeout: 20_000 })).json<
           Record<string, unknown>
         >();
         expect([subject, name, Object.keys(ack)]).toEqual([subject, name, expect.arrayContaining(["error"])]);
@@ -299,7 +304,7 @@ describe("durables", () => {
   test("W8.06: two holders drain one queue, each request once", async () => {
     const role = roleConsumer("dur", "twins");
     await ensureConsumer(one.nc, role);
-    for (let n = 0; n < 10; n += 1) await one.nc.request("cotal.dur.svc.twins.o.a", `task ${n}`);
+    for (let n = 0; n < 10; n += 1) await one.nc.request("cotal.dur.svc.twins.o.a", `task ${n}`, PATIENT);
     const seen: string[] = [];
     for (let n = 0; n < 10; n += 1) {
       const { nc } = n % 2 === 0 ? one : two;
@@ -310,7 +315,7 @@ describe("durables", () => {
       });
       for await (const message of sub) {
         seen.push(message.string());
-        await nc.request(message.reply ?? "", "+ACK");
+        await nc.request(message.reply ?? "", "+ACK", PATIENT);
       }
     }
     expect(seen).toEqual(Array.from({ length: 10 }, (_, n) => `task ${n}`));
@@ -321,13 +326,13 @@ describe("durables", () => {
     const predecessor = dmConsumer("dur", { ...alice, actor: "heir" }, UID, 1);
     await ensureConsumer(one.nc, predecessor);
     const subject = `cotal.dur.inst.${alice.owner}.heir.o.a`;
-    await one.nc.request(subject, "backlog");
+    await one.nc.request(subject, "backlog", PATIENT);
     await deleteConsumer(one.nc, predecessor.stream, predecessor.name);
-    await one.nc.request(subject, "gap");
+    await one.nc.request(subject, "gap", PATIENT);
     const frontier = (await streamState(one.nc, "DM_dur")).lastSeq;
     const successor = dmConsumer("dur", { ...alice, actor: "heir" }, "zzzzzzzzzzzzzzzzzzzzzzzz77", frontier + 1);
     await ensureConsumer(one.nc, successor);
-    await one.nc.request(subject, "mine");
+    await one.nc.request(subject, "mine", PATIENT);
     await expect.poll(() => api(`CONSUMER.INFO.DM_dur.${successor.name}`)).toMatchObject({ num_pending: 1 });
   });
 

@@ -12,6 +12,9 @@ import type { Minted, TestSpace } from "../../support/space.ts";
 import { backstopOf, copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 const HOUR = 3600;
 
 let world: DeliveryWorld;
@@ -104,10 +107,14 @@ describe("W8.15 by age", () => {
   test("counts only the older of two messages around the cutoff", async () => {
     await space.call("limits-set", { store: "delivery", maxPerSubject: null });
     const subject = "cotal.main.dlv.x.y.z";
-    await store.request(subject, "first");
+    await store.request(subject, "first", PATIENT);
     await new Promise((resolve) => setTimeout(resolve, 50));
-    await store.request(subject, "second");
-    const answer = await store.request(`$JS.API.STREAM.MSG.GET.${dlv}`, JSON.stringify({ last_by_subj: subject }));
+    await store.request(subject, "second", PATIENT);
+    const answer = await store.request(
+      `$JS.API.STREAM.MSG.GET.${dlv}`,
+      JSON.stringify({ last_by_subj: subject }),
+      PATIENT,
+    );
     const { message } = answer.json() as { message: { time: string } };
     // The limit falls right before the second.
     const nowMs = Date.parse(message.time) + 2 * HOUR * 1000;
@@ -125,7 +132,7 @@ describe("W8.15 by age", () => {
     const [first] = members as [Minted];
     await previewLimits(store, dlv, age, { filter, nowMs: later() });
     const names = async () =>
-      (await store.request(`$JS.API.CONSUMER.NAMES.${dlv}`, "")).json() as { consumers: string[] };
+      (await store.request(`$JS.API.CONSUMER.NAMES.${dlv}`, "", PATIENT)).json() as { consumers: string[] };
     await until("no counting consumer is left", async () => {
       return (await names()).consumers.every((name) => name.startsWith("dlv_"));
     });
@@ -143,9 +150,9 @@ test("W8.13 the stamp is at most five seconds stale, and an interrupted change r
   expect(await stamp()).toBe("500");
   now = 2500;
   expect(await stamp()).toBe("400");
-  const info = (await store.request("$JS.API.STREAM.INFO.DLV_main", "")).json() as { config: object };
+  const info = (await store.request("$JS.API.STREAM.INFO.DLV_main", "", PATIENT)).json() as { config: object };
   const cutShort = { ...info.config, max_msgs_per_subject: Number.MAX_SAFE_INTEGER };
-  await store.request("$JS.API.STREAM.UPDATE.DLV_main", JSON.stringify(cutShort));
+  await store.request("$JS.API.STREAM.UPDATE.DLV_main", JSON.stringify(cutShort), PATIENT);
   now = 5000;
   expect(await stamp()).toBe("none");
   await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });

@@ -18,6 +18,9 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { ownBroker } from "../../support/own-broker.ts";
 import { failure } from "../../support/refusal.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 let broker: TestBroker;
 let link: Connection;
 
@@ -51,7 +54,7 @@ const open = (user: string): Promise<Connection> =>
   });
 
 async function post(subject: string, text: string): Promise<number> {
-  return (await link.nc.request(subject, text)).json<{ seq: number }>().seq;
+  return (await link.nc.request(subject, text, PATIENT)).json<{ seq: number }>().seq;
 }
 
 const text = (data: Uint8Array | undefined): string => new TextDecoder().decode(data);
@@ -89,8 +92,8 @@ describe("leader reads", () => {
     const sent = headers();
     sent.append("A", "1");
     sent.append("A", "2");
-    await link.nc.request("cotal.s.inst.a.b.c.d", "one");
-    await link.nc.request("cotal.s.inst.a.b.c.d", "two", { headers: sent, timeout: 2000 });
+    await link.nc.request("cotal.s.inst.a.b.c.d", "one", PATIENT);
+    await link.nc.request("cotal.s.inst.a.b.c.d", "two", { headers: sent, timeout: 20_000 });
     const last = await leaderLast(link.nc, "DM_s", "cotal.s.inst.a.b.c.d");
     expect(last).toMatchObject({ subject: "cotal.s.inst.a.b.c.d", seq: 2 });
     expect(text(last?.data)).toBe("two");
@@ -106,7 +109,7 @@ describe("leader reads", () => {
   test("an empty body and a delete marker are entries, not absence", async () => {
     const sent = headers();
     sent.set("KV-Operation", "DEL");
-    await link.nc.request("$KV.cotal_acl_s.gone", "", { headers: sent, timeout: 2000 });
+    await link.nc.request("$KV.cotal_acl_s.gone", "", { headers: sent, timeout: 20_000 });
     const marker = await leaderLast(link.nc, "KV_cotal_acl_s", "$KV.cotal_acl_s.gone");
     expect(marker?.data).toHaveLength(0);
     expect(marker?.headers?.get("KV-Operation")).toBe("DEL");
@@ -241,7 +244,7 @@ describe("pages of a bucket", () => {
     for (const key of ["w.a", "w.b", "w.c", "other.a"]) await post(`$KV.${bucket}.${key}`, "1");
     const sent = headers();
     sent.set("KV-Operation", "PURGE");
-    await link.nc.request(`$KV.${bucket}.w.b`, "", { headers: sent, timeout: 2000 });
+    await link.nc.request(`$KV.${bucket}.w.b`, "", { headers: sent, timeout: 20_000 });
     const met: string[] = [];
     for await (const row of allRows(link.nc, bucket, { filter: "w.>", limit: 1 })) {
       met.push(`${row.key} ${row.kind} ${text(row.data)}`);

@@ -36,6 +36,7 @@ describe("in an open space", () => {
     const bob = await sessions.open("beat");
     await until("four heartbeats", () => records.length >= 4, 20_000);
     await bob.drain();
+    await until("the last record is in", () => records.at(-1)?.status === "offline");
     watch.unsubscribe();
     expect([...keys]).toEqual([`${BUCKET}.local.beat`]);
     expect(records.slice(0, -1).every(({ status }) => status === "idle")).toBe(true);

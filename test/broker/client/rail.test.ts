@@ -128,7 +128,10 @@ afterAll(async () => {
   await broker.stop();
 });
 
-/** Publishes a request as it is given and returns the reply, or `undefined` if none comes. */
+/** How long to listen for a reply that must not come. */
+const SILENCE_MS = 600;
+
+/** Publishes a request as it is given and returns the reply, or `undefined` if none comes within `waitMs`. */
 async function raw(
   over: object,
   {
@@ -136,7 +139,8 @@ async function raw(
     route = "one",
     text,
     extra,
-  }: { onCommand?: string; route?: "one" | "inst"; text?: string; extra?: string } = {},
+    waitMs = 20_000,
+  }: { onCommand?: string; route?: "one" | "inst"; text?: string; extra?: string; waitMs?: number } = {},
 ): Promise<EndpointReply | undefined> {
   const nonce = generateNonce(randomBytes);
   const subject =
@@ -156,7 +160,7 @@ async function raw(
   const sent = headers();
   if (extra !== undefined) sent.set(extra, "");
   requester.nc.publish(subject, text ?? JSON.stringify(body), extra === undefined ? {} : { headers: sent });
-  const timer = setTimeout(() => sub.unsubscribe(), 600);
+  const timer = setTimeout(() => sub.unsubscribe(), waitMs);
   try {
     for await (const message of sub) return EndpointReply.parse(message.json());
     return undefined;
@@ -232,8 +236,8 @@ describe("server replies", () => {
   test.each(PROVENANCE_HEADERS.flatMap((name) => [name, name.toLowerCase()]))(
     "W5.10: a frame with %s is dropped before it is parsed",
     async (extra) => {
-      expect(await raw({}, { extra })).toBeUndefined();
-      expect(served).toEqual([expect.objectContaining({ result: "dropped" })]);
+      expect(await raw({}, { extra, waitMs: SILENCE_MS })).toBeUndefined();
+      await expect.poll(() => served).toEqual([expect.objectContaining({ result: "dropped" })]);
     },
   );
 
@@ -268,8 +272,8 @@ describe("server replies", () => {
   });
 
   test("a request that wants no reply gets none, and ran", async () => {
-    expect(await raw({ replyExpected: false, deadlineMs: undefined })).toBeUndefined();
-    expect(served).toEqual([expect.objectContaining({ command: "echo", result: "ok" })]);
+    expect(await raw({ replyExpected: false, deadlineMs: undefined }, { waitMs: SILENCE_MS })).toBeUndefined();
+    await expect.poll(() => served).toEqual([expect.objectContaining({ command: "echo", result: "ok" })]);
   });
 });
 
@@ -312,9 +316,9 @@ describe("call outcomes", () => {
     await short.close();
     release?.();
     expect(await asked).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+    await expect.poll(() => served).toContainEqual(expect.objectContaining({ command: "wait", result: "unavailable" }));
     process.off("unhandledRejection", heard);
     expect(faults).toEqual([]);
-    expect(served).toContainEqual(expect.objectContaining({ command: "wait", result: "unavailable" }));
     await own.stop();
     endpoint = await startServing(server.nc);
   });
@@ -326,6 +330,8 @@ describe("call outcomes", () => {
   test("silence: deadline-exceeded, outcome unknown", async () => {
     const silent = failure(call("clerk", "wait", {}, { deadlineMs: 200 }));
     expect(await silent).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+    // The deadline can pass before the handler starts, and a handler left waiting would block the next stop.
+    await expect.poll(() => release !== undefined).toBe(true);
     release?.();
   });
 

@@ -89,12 +89,13 @@ describe.concurrent("signing in", () => {
     expect(asked).toBe(2);
     expect(JSON.stringify(told)).not.toContain(ID_TOKEN);
     let hung = 0;
+    const stop = new AbortController();
     const never = (): Promise<string> => {
       hung += 1;
+      setTimeout(() => stop.abort(), 500);
       return new Promise(() => undefined);
     };
-    const stop = AbortSignal.timeout(500);
-    expect(await refused({ ...userWith(never), signal: stop })).toMatchObject({ code: ErrorCode.Cancelled });
+    expect(await refused({ ...userWith(never), signal: stop.signal })).toMatchObject({ code: ErrorCode.Cancelled });
     expect(hung).toBe(1);
   });
 
@@ -228,8 +229,8 @@ describe.concurrent("callout denials", () => {
     await broker.restart();
     await respond();
     await sleep(6000);
+    await until("it has tried twice", () => exchange.seen.length - seen >= 2);
     const dials = exchange.seen.length - seen;
-    expect(dials).toBeGreaterThanOrEqual(2);
     expect(dials).toBeLessThanOrEqual(6);
     expect(exchange.requestTimes.length - asked).toBeGreaterThanOrEqual(dials - 1);
     exchange.denial = undefined;
@@ -266,8 +267,10 @@ describe.concurrent("W10.24: a 429 of the exchange", () => {
     const { exchange, open } = await world(context);
     exchange.refusal = limited(3);
     const began = Date.now();
-    setTimeout(() => (exchange.refusal = undefined), 1000);
-    const { told } = await open();
+    const opening = open();
+    await until("the refusal is met", () => exchange.requestTimes.length > 0);
+    exchange.refusal = undefined;
+    const { told } = await opening;
     expect(told[0]).toMatchObject({ type: "retrying", error: { code: ErrorCode.ResourceExhausted } });
     expect(exchange.requestTimes).toHaveLength(2);
     expect((exchange.requestTimes[1] ?? 0) - began).toBeGreaterThanOrEqual(3000);

@@ -37,8 +37,8 @@ describe("A.03 two provisioners of one space", () => {
 });
 
 describe("A.04 the delivery service of several spaces", () => {
-  const join = async (who: Minted, name: string): Promise<unknown> => {
-    const asked = { as: who, space: name, endpoint: EndpointName.Delivery, deadlineMs: 2000 };
+  const join = async (who: Minted, name: string, deadlineMs = 2000): Promise<unknown> => {
+    const asked = { as: who, space: name, endpoint: EndpointName.Delivery, deadlineMs };
     return space.call("durable-join", { channel: "news", cursor: 0 }, asked);
   };
   const memberOf = (name: string, actor = "reader"): Promise<Minted> =>
@@ -55,7 +55,7 @@ describe("A.04 the delivery service of several spaces", () => {
       await until("both serve", () => succeeds(Promise.all([join(one, "main"), join(other, "lab")])));
       await lab.kill();
       await until("the one is away", async () => (await failure(join(other, "lab"))).code === "unavailable");
-      expect(await join(one, "main")).toMatchObject({ channel: "news" });
+      expect(await join(one, "main", 20_000)).toMatchObject({ channel: "news" });
       lab.restart();
       await until("it is back", () => succeeds(join(other, "lab")));
       // Neither mentions the other's space.
@@ -72,10 +72,10 @@ describe("A.04 the delivery service of several spaces", () => {
       const one = await memberOf("main", "other");
       await both.ready();
       await until("it serves", () => succeeds(join(one, "main")));
-      const asked = { as: one, space: "lab", endpoint: EndpointName.Delivery, deadlineMs: 2000 };
+      const asked = { as: one, space: "lab", endpoint: EndpointName.Delivery };
       const refused = await failure(space.call("durable-join", { channel: "news", cursor: 0 }, asked));
       expect(refused.code).toBe("permission-denied");
-      expect(both.log()).toContain('"space":"lab"');
+      await expect.poll(() => both.log()).toContain('"space":"lab"');
     } finally {
       await both.kill("SIGTERM");
     }

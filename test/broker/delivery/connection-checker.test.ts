@@ -53,7 +53,7 @@ async function connected(
   const seed = /(SU[A-Z0-9]{56})/.exec(credential.text)?.[1] ?? "";
   const nc = await connect({
     servers: space.url,
-    timeout: 3000,
+    timeout: 20_000,
     reconnect: comesBack,
     reconnectTimeWait: 100,
     maxReconnectAttempts: -1,
@@ -137,7 +137,7 @@ describe.concurrent("W131.07 W131.10 PF.04 eviction by principal", () => {
     });
     const nc = await connect({
       servers: space.url,
-      timeout: 3000,
+      timeout: 20_000,
       reconnect: false,
       authenticator: trackAuthenticator({ jwt: () => credential.jwt, sign: credential.sign }, "service").authenticate,
     });
@@ -169,11 +169,7 @@ describe.concurrent("PF.04 authorization", () => {
     const as = profile === "operator" ? space.operator() : await space.mint({ actor: `asks_${profile}`, profile });
     const victim = { owner: as.view.principal.owner, actor: "victim" };
     for (const command of EVICTION_COMMANDS) {
-      const asked = space.call(
-        command,
-        { principals: [victim] },
-        { as, endpoint: EndpointName.Delivery, deadlineMs: 2000 },
-      );
+      const asked = space.call(command, { principals: [victim] }, { as, endpoint: EndpointName.Delivery });
       expect((await failure(asked)).code).toBe("permission-denied");
     }
   });

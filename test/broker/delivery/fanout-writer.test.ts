@@ -15,6 +15,9 @@ import { failure } from "../../support/refusal.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 let rig: FanoutRig;
 beforeAll(async () => {
   rig = await startFanoutRig();
@@ -158,7 +161,8 @@ describe("W8.11 fencing by marker", () => {
     await withWriter(async (running) => {
       await joined(running, who, "poison");
       const subject = spaceSubjects("main").chat(principal(OWNER, "poster"), "poison");
-      for (const bytes of ["", "{", "[]", JSON.stringify({ id: 7 }), "\u0000"]) await rig.nc.request(subject, bytes);
+      for (const bytes of ["", "{", "[]", JSON.stringify({ id: 7 }), "\u0000"])
+        await rig.nc.request(subject, bytes, PATIENT);
       await rig.passed(await rig.post("poison", "good"));
       expect(running.events.filter(({ type }) => type === "unreadable")).toHaveLength(5);
     });

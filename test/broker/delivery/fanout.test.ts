@@ -9,6 +9,9 @@ import type { Minted, TestSpace } from "../../support/space.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 let world: DeliveryWorld;
 let space: TestSpace;
 let store: NatsConnection;
@@ -36,7 +39,11 @@ async function post(who: Minted, channel: string, words: string, more: object = 
   const id = `m${ids}`;
   const from = { id: `${who.view.principal.owner}.${who.view.principal.actor}`, name: "poster" };
   const body = { id, ts: 1, space: "main", from, channel, parts: [{ kind: "text", text: words }], ...more };
-  const answer = await nc.request(spaceSubjects("main").chat(who.view.principal, channel), JSON.stringify(body));
+  const answer = await nc.request(
+    spaceSubjects("main").chat(who.view.principal, channel),
+    JSON.stringify(body),
+    PATIENT,
+  );
   return (answer.json() as { seq: number }).seq;
 }
 const connections = new Map<string, Promise<NatsConnection>>();

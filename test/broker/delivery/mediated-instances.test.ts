@@ -16,6 +16,9 @@ import { type Minted, type TestSpace, startSpace } from "../../support/space.ts"
 import { stopProcess } from "../../support/stopped.ts";
 import { until } from "../../support/until.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 const POSTS = 60;
 const PAGE = 7;
 
@@ -42,7 +45,7 @@ beforeAll(async () => {
     random: randomBytes,
   });
   for (let index = 0; index < POSTS; index += 1) {
-    await nc.request(`cotal.main.chat.${principal.owner}.${principal.actor}.news`, JSON.stringify({ index }));
+    await nc.request(`cotal.main.chat.${principal.owner}.${principal.actor}.news`, JSON.stringify({ index }), PATIENT);
   }
   await daemons[1].ready();
 }, 60_000);

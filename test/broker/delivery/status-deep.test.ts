@@ -8,6 +8,9 @@ import { generateLifecycleUid, principal } from "../../../shared/protocol/base/p
 import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout-rig.ts";
 
+/** nats.js gives a request one second by default, which a busy machine can exceed. */
+const PATIENT = { timeout: 20_000 };
+
 let rig: FanoutRig;
 beforeAll(async () => {
   rig = await startFanoutRig();
@@ -25,7 +28,7 @@ test("finds exactly the family members of a deep channel in a few requests", asy
   for (const [n, pattern] of patterns.entries()) {
     const key = ledgerKey.member(who, uids[n] ?? "", pattern);
     const row = { v: 1, pattern, state: "joined", join: 0 };
-    await rig.nc.request(kvKey(members, key), JSON.stringify(row));
+    await rig.nc.request(kvKey(members, key), JSON.stringify(row), PATIENT);
   }
   const cost = async (channel: string) => {
     const before = rig.nc.stats().outMsgs;

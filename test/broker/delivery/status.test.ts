@@ -309,9 +309,9 @@ describe("§4 tracing a sent message", () => {
     const { chat, inst } = spaceSubjects("main");
     const me = poster.view.principal;
     const base = { id: "twice", ts: 1, space: "main", from: { id: idOf(poster), name: "p" }, parts: [] };
-    await nc.request(chat(me, "t8"), JSON.stringify({ ...base, channel: "t8" }));
-    await nc.request(chat(me, "t8.other"), JSON.stringify({ ...base, channel: "t8.other" }));
-    await nc.request(inst(to.view.principal, me), JSON.stringify({ ...base, to: idOf(to) }));
+    await nc.request(chat(me, "t8"), JSON.stringify({ ...base, channel: "t8" }), { timeout: 20_000 });
+    await nc.request(chat(me, "t8.other"), JSON.stringify({ ...base, channel: "t8.other" }), { timeout: 20_000 });
+    await nc.request(inst(to.view.principal, me), JSON.stringify({ ...base, to: idOf(to) }), { timeout: 20_000 });
     const found = await trace(poster, { id: "twice" });
     expect(found.map((one) => [one.kind, one["channel"] ?? one["to"]])).toEqual([
       ["chat", "t8.other"],

@@ -118,14 +118,14 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
     for (const reply of all) {
       for (const [subject, headers] of posts) nc.publish(subject, "{}", publishOptions({ reply, headers }));
     }
+    // The attack ran: a PubAck arrived at every target in front.
+    await expect
+      .poll(() => missed(all, (message) => /"stream":"(CHAT|DM|TASK|KV_cotal_presence)_main"/.test(message.string())))
+      .toEqual([]);
     await expectQuiet();
     const found = await changes();
     expectUnmoved(found);
-    // The attack ran: every post is there, and a PubAck arrived at every target in front.
     expect(found.added.filter(({ subject }) => subject === own()[1]).length).toBe(all.length);
-    expect(missed(all, (message) => /"stream":"(CHAT|DM|TASK|KV_cotal_presence)_main"/.test(message.string()))).toEqual(
-      [],
-    );
   });
 
   test("statuses of a pull: nothing there, too many, too long, malformed", async () => {
@@ -145,9 +145,9 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
         for (const body of bodies) nc.publish(`$JS.API.CONSUMER.MSG.NEXT.${durable}`, body, { reply });
       }
     }
+    await expect.poll(() => missed(targets(S, bob), ({ headers }) => (headers?.code ?? 0) >= 400)).toEqual([]);
     await expectQuiet();
     expectUnmoved(await changes());
-    expect(missed(targets(S, bob), ({ headers }) => (headers?.code ?? 0) >= 400)).toEqual([]);
   });
 
   test("pulled messages with chosen bytes, and the answers to acks", async () => {

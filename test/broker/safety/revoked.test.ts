@@ -36,7 +36,7 @@ afterAll(() => space.stop());
 
 /** One login, without retries. */
 const login = (options: ConnectionOptions): Promise<NatsConnection> =>
-  connect({ servers: space.url, timeout: 3000, reconnect: false, ...options });
+  connect({ servers: space.url, timeout: 20_000, reconnect: false, ...options });
 const as = (credential: Credential): ConnectionOptions => ({
   inboxPrefix: `_INBOX_${credential.view.connId}`,
   authenticator: (nonce) => ({
@@ -92,7 +92,8 @@ describe("W9.01 invalid credentials", () => {
     await expect(login({ authenticator: jwtAuthenticator(await until_(-10), user.getSeed()) })).rejects.toThrow(
       AuthorizationError,
     );
-    const nc = await login({ authenticator: jwtAuthenticator(await until_(2), user.getSeed()) });
+    // At least three seconds, so that a pause on a busy machine does not outlast the credential.
+    const nc = await login({ authenticator: jwtAuthenticator(await until_(4), user.getSeed()) });
     await nc.closed();
     expect(nc.isClosed()).toBe(true);
   });
