@@ -161,7 +161,7 @@ describe("accepted connections", () => {
 
   test("the connection closes when its JWT expires", async () => {
     answer = (request) =>
-      allowResponse(request, main.by, bareUserJwt(request.userKey, main.front, {}, 2), nowSeconds());
+      allowResponse(request, main.by, bareUserJwt(request.userKey, main.front, {}, 4), nowSeconds());
     const client = await login();
     await client.closed();
     expect(client.isClosed()).toBe(true);
@@ -425,7 +425,9 @@ describe("a responder's own user", () => {
 type Shown = { readonly cid: number; readonly authorized_user?: string; readonly account?: string };
 
 async function connections(): Promise<readonly Shown[]> {
-  const asked = await (await broker.system()).request("$SYS.REQ.SERVER.PING.CONNZ", JSON.stringify({ auth: true }));
+  const asked = await (
+    await broker.system()
+  ).request("$SYS.REQ.SERVER.PING.CONNZ", JSON.stringify({ auth: true }), { timeout: 20_000 });
   return asked.json<{ data: { connections: Shown[] } }>().data.connections;
 }
 

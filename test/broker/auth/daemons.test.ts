@@ -183,7 +183,7 @@ describe("authorization", () => {
   });
 
   test("W9.14 the operator's credential may not ask at all", async () => {
-    const asked = space.call(AuthCommand.DaemonEnter, {}, { endpoint: EndpointName.Auth, deadlineMs: 2000 });
+    const asked = space.call(AuthCommand.DaemonEnter, {}, { endpoint: EndpointName.Auth, deadlineMs: 20_000 });
     expect((await failure(asked)).code).toBe("permission-denied");
   });
 });

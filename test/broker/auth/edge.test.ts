@@ -200,7 +200,7 @@ describe("accepted connections", () => {
     const { bearer, uid } = await bearerOf(space, "alice");
     const claims = claimsOf(space, bearer);
     const seconds = Math.floor(Date.now() / 1000);
-    const short = signBearer({ ...claims, iat: seconds, exp: seconds + 2 }, space.signer);
+    const short = signBearer({ ...claims, iat: seconds, exp: seconds + 4 }, space.signer);
     const nc = await dial("main", short, nameOf(uid));
     expect(await nc.closed()).toMatchObject({ name: expect.stringMatching(/Authorization|Expired/) as string });
   });

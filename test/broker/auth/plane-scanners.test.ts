@@ -53,7 +53,7 @@ const scanOver = (scanner: Scanner): LedgerStore["scan"] =>
 async function kick({ serverId, cid }: ConnectionTuple): Promise<void> {
   const scope = { ...freshHolder(OWNER, "evictor"), space: "main", spaceAccounts: [] };
   const system = await space.connect(await daemonCredential(space, "connection-evictor", "system", scope));
-  await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }));
+  await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), { timeout: 20_000 });
 }
 
 /** Writes rows under a new prefix, then a gate. */

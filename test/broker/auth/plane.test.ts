@@ -192,7 +192,9 @@ describe("W131.18 retirement through the service", () => {
       const missing = (of: string) => [dmConsumer("main", p, of, 1), dlvConsumer("main", p, of)];
       expect(await absent(store, missing(uid))).toEqual([false, false]);
       await authority.revoke(p);
-      await store.request(spaceSubjects("main").inst(p, { owner: OWNER, actor: "sender" }), "in the gap");
+      await store.request(spaceSubjects("main").inst(p, { owner: OWNER, actor: "sender" }), "in the gap", {
+        timeout: 20_000,
+      });
       await authority.grant({ ...p, ...EVERYTHING, name: "renewed", kind: "interactive" });
       expect(await absent(store, missing(uid))).toEqual([true, true]);
       const acl = await leaderLast(
@@ -204,7 +206,7 @@ describe("W131.18 retirement through the service", () => {
       const next = await authority.enrol(p, SIGN_IN);
       expect(next.uid).not.toBe(uid);
       const { num_pending: pending } = (
-        await store.request(jsApi.consumerInfo(names.dm, dmDurable(p, next.uid)))
+        await store.request(jsApi.consumerInfo(names.dm, dmDurable(p, next.uid)), "", { timeout: 20_000 })
       ).json<{ num_pending: number }>();
       expect(pending).toBe(0);
     } finally {
@@ -381,6 +383,7 @@ describe("one plane per space", () => {
       now: Date.now,
       retryMs: 20,
     });
+    await expect.poll(() => said).not.toEqual([]);
     await new Promise((resolve) => setTimeout(resolve, 200));
     await claim.stop();
     expect(said).toEqual(["inconclusive"]);

@@ -55,10 +55,15 @@ describe("a space with sign-in", () => {
   }
 
   /** The next message of the actor's own inbox, as its client pulls it; `undefined` if there is none. */
-  async function pull({ nc, inboxPrefix }: Connection, p: Principal, uid: string): Promise<string | undefined> {
+  async function pull(
+    { nc, inboxPrefix }: Connection,
+    p: Principal,
+    uid: string,
+    expires = 1e9,
+  ): Promise<string | undefined> {
     const inbox = `${inboxPrefix}.pull`;
     const subscription = nc.subscribe(inbox, { max: 1 });
-    nc.publish(jsApi.next(names.dm, dmDurable(p, uid)), JSON.stringify({ batch: 1, expires: 1e9 }), { reply: inbox });
+    nc.publish(jsApi.next(names.dm, dmDurable(p, uid)), JSON.stringify({ batch: 1, expires }), { reply: inbox });
     for await (const message of subscription) {
       return message.headers?.code === 0 || message.headers === undefined ? message.string() : undefined;
     }
@@ -82,7 +87,7 @@ describe("a space with sign-in", () => {
     const p = principal(before.owner, "mallory");
     const sender = principal(before.owner, "sender");
     const store = await space.store();
-    const send = (text: string) => store.request(subjects.inst(p, sender), text);
+    const send = (text: string) => store.request(subjects.inst(p, sender), text, { timeout: 20_000 });
     const live = await auth.connect(before, "m".repeat(26));
     await send("backlog");
     await say("actor-revoke", p);
@@ -102,7 +107,7 @@ describe("a space with sign-in", () => {
     const successor = await auth.connect(after, "s".repeat(26));
     expect(await pull(successor, p, after.lifecycleUid)).toBeUndefined();
     await send("to the successor");
-    expect(await pull(successor, p, after.lifecycleUid)).toBe("to the successor");
+    expect(await pull(successor, p, after.lifecycleUid, 20e9)).toBe("to the successor");
     await successor.close();
   }, 60_000);
 });

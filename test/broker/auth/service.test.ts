@@ -291,8 +291,12 @@ describe("a misconfigured store", () => {
     const space = await startSpace({ auth: "user" });
     const store = await space.store();
     const stream = bucketStream(bucket.auth);
-    const { config } = (await store.request(jsApi.streamInfo(stream))).json<{ config: object }>();
-    await store.request(jsApi.streamUpdate(stream), JSON.stringify({ ...config, allow_direct: true }));
+    const { config } = (await store.request(jsApi.streamInfo(stream), "", { timeout: 20_000 })).json<{
+      config: object;
+    }>();
+    await store.request(jsApi.streamUpdate(stream), JSON.stringify({ ...config, allow_direct: true }), {
+      timeout: 20_000,
+    });
     const started = startAuthService(space, { fails: "allow_direct" });
     const error: unknown = await started.then(
       async (auth) => {

@@ -79,7 +79,7 @@ describe("connection limits", () => {
   });
 
   test("waits for missing settings until cancelled", async () => {
-    await nc.request(jsApi.streamPurge(stream), JSON.stringify({ filter: subject }));
+    await nc.request(jsApi.streamPurge(stream), JSON.stringify({ filter: subject }), { timeout: 20_000 });
     expect(await stored()).toBeUndefined();
     const stopping = new AbortController();
     const givenUp = failure(loadConnectionLimits(nc, place(stopping.signal)));

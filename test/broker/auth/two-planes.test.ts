@@ -100,7 +100,7 @@ test("PI.01 W132.12 a frozen holder that lost the plane executes no queued reque
   try {
     // Kick only the scanners, so that it still receives commands.
     for (const { serverId, cid } of [before.ledger, before.records]) {
-      await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }));
+      await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), { timeout: 20_000 });
     }
     await expect.poll(() => times(first.log(), HELD), WAIT).toBe(2);
     const asked = Array.from({ length: 24 }, (_, n) => granted(`meanwhile${n}`));

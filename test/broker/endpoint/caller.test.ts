@@ -271,11 +271,16 @@ describe("failure outcomes", () => {
   });
 
   test("W133.09: a timeout has outcome unknown", async () => {
+    await rig.client.resolve(ENDPOINT, "put");
     behaviour = { put: () => NOTHING };
     expect(await failure(rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 200 }))).toMatchObject({
       code: "deadline-exceeded",
       outcome: "unknown",
     });
+    expect(rig.transport.pending()).toBe(0);
+    // The request must not reach the handler of the next test.
+    await requester.nc.flush();
+    await server.nc.flush();
   });
 
   test("W133.09: closing gives unknown after the request and not executed before it", async () => {
@@ -395,16 +400,18 @@ describe("failure outcomes", () => {
 
   test("PD.01: 1024 calls wait at once by default, and the next one is refused", async () => {
     await rig.client.resolve(ENDPOINT, "put");
-    behaviour = { put: () => NOTHING };
+    const { promise: released, resolve: release } = Promise.withResolvers<null>();
+    behaviour = { put: () => released };
     const ends = Promise.allSettled(
-      Array.from({ length: 1024 }, () => rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 1500 })),
+      Array.from({ length: 1024 }, () => rig.client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 60_000 })),
     );
     await expect.poll(() => rig.transport.pending()).toBe(1024);
     expect(await failure(rig.client.call(ENDPOINT, "put", { at: "one more" }))).toMatchObject({
       code: "resource-exhausted",
       outcome: "not-executed",
     });
-    expect((await ends).every(({ status }) => status === "rejected")).toBe(true);
+    release(null);
+    expect((await ends).every(({ status }) => status === "fulfilled")).toBe(true);
     expect(rig.transport.pending()).toBe(0);
   });
 

@@ -1,5 +1,5 @@
 /** Retry rules (§13.8). A write is retried only if it is known not to have run. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "../../support/endpoint-rig.ts";
 import {
@@ -120,8 +120,11 @@ describe("retryable failures", () => {
       ran += 1;
       return NOTHING;
     };
+    await rig.client.resolve(ENDPOINT, "put");
     const lost = rig.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 400, attemptMs: 50 });
     expect(await failure(lost)).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+    await requester.nc.flush();
+    await server.nc.flush();
     expect(ran).toBe(1);
     expect(slept).toEqual([]);
   });
@@ -132,9 +135,16 @@ describe("retryable failures", () => {
       ran += 1;
       return ran < 3 ? NOTHING : { seen: "third" };
     };
+    await rig.client.resolve(ENDPOINT, "look");
+    // The third attempt must not time out on a busy machine.
+    const { ask } = rig.transport;
+    const attempts = vi
+      .spyOn(rig.transport, "ask")
+      .mockImplementation((request, ms) => ask(request, slept.length < 2 ? ms : 20_000));
     const asked = rig.client.call(ENDPOINT, "look", { at: "x" }, { retry: true, deadlineMs: 10_000, attemptMs: 100 });
     expect((await asked).data).toEqual({ seen: "third" });
     expect(ran).toBe(3);
+    expect(attempts.mock.calls.map(([, ms]) => ms)).toEqual([100, 100, 100]);
   });
 
   test.each([

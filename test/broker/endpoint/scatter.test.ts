@@ -1,6 +1,6 @@
 /** How a scatter classifies instances and replies (§13.5). */
 import { randomBytes } from "node:crypto";
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Connection } from "../../../shared/broker/connection/connect.ts";
 import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
 import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "../../support/endpoint-rig.ts";
@@ -15,9 +15,11 @@ import {
 } from "../../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
+import { until } from "../../support/until.ts";
 
-/** The deadline of a scatter that cannot complete. Its replies must arrive in time even on a busy machine. */
-const EXPIRING_MS = 1500;
+/** Timers that the tests fire themselves, so that replies arrive in time even on a busy machine. */
+const DEADLINE_MS = 60_000;
+const GRACE_MS = 50_000;
 
 let broker: TestBroker;
 let requester: Connection;
@@ -39,6 +41,40 @@ async function startAll(...behaviours: readonly (Behaviour | undefined)[]): Prom
 const ids = (list: readonly { readonly instanceId: string }[]): string[] =>
   list.map(({ instanceId }) => instanceId).toSorted();
 const ask = (deadlineMs = 5000) => rig.client.scatter(ENDPOINT, "look", { at: "x" }, { deadlineMs });
+
+/** Waits until the caller has every reply that was sent so far. */
+async function flushReplies(): Promise<void> {
+  await server.nc.flush();
+  await requester.nc.flush();
+}
+
+/** Starts a scatter and waits until every instance has handled it. `fire` runs its timer of the given length early. */
+async function startScatter(options: { readonly graceMs?: number } = {}) {
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  onTestFinished(() => timers.mockRestore());
+  // With a stopped clock, the deadline's timer is set to exactly DEADLINE_MS.
+  const { client } = callerOn(requester.nc, requester.inboxPrefix, { clock: { now: () => 0 } });
+  const pending = client.scatter(ENDPOINT, "look", { at: "x" }, { deadlineMs: DEADLINE_MS, ...options });
+  await until("every instance has the request", () =>
+    instances.every(({ received }) => received.some(({ subject }) => subject.route === "all")),
+  );
+  await flushReplies();
+  const fire = (ms: number): void => {
+    const at = timers.mock.calls.findLastIndex(([, delay]) => delay === ms);
+    const [callback, timer] = [timers.mock.calls[at]?.[0], timers.mock.results[at]];
+    if (typeof callback !== "function" || timer?.type !== "return") throw new Error(`no timer of ${ms} ms was set`);
+    clearTimeout(timer.value);
+    callback();
+  };
+  return { pending, fire };
+}
+
+/** Runs a scatter that cannot complete, and ends it once its replies have arrived. */
+async function askUntilDeadline() {
+  const { pending, fire } = await startScatter();
+  fire(DEADLINE_MS);
+  return pending;
+}
 
 beforeAll(async () => {
   broker = await startBroker();
@@ -83,7 +119,7 @@ test("W135.07: completes early when every instance replies", async () => {
 
 test("W135.07: a silent instance is missing and the result is partial", async () => {
   const [, silent] = await startAll(undefined, () => NOTHING, undefined);
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(result.complete).toBe(false);
   expect(ids(result.missing)).toEqual([silent?.instanceId]);
   expect(result.answers).toHaveLength(2);
@@ -113,7 +149,7 @@ test("W135.07: reports a duplicate reply and counts only the first", async () =>
       return NOTHING;
     },
   );
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(result.answers).toMatchObject([{ instanceId: twice?.instanceId, data: { seen: "first" } }]);
   expect(result.duplicate).toMatchObject([{ instanceId: twice?.instanceId, data: { seen: "second" } }]);
 });
@@ -123,7 +159,7 @@ test("W135.07: an answer of an expected instance at another epoch is churn, does
     answer({ ok: true, data: { seen: "x" } }, { epoch: 4 });
     return NOTHING;
   });
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(ids(result.churn)).toEqual([restarted?.instanceId]);
   expect(result).toMatchObject({ complete: false, missing: [] });
   expect(result.answers).toHaveLength(1);
@@ -136,15 +172,14 @@ test("W135.07: an instance that re-registers is churn, even without replying", a
     );
     return NOTHING;
   });
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(ids(result.churn)).toEqual([restarted?.instanceId]);
   expect(result.missing).toEqual([]);
 });
 
 test("W135.07: an instance that is restarted in the middle is churn", async () => {
   const [, first] = await startAll(undefined, () => NOTHING);
-  const pending = ask(800);
-  await expect.poll(() => first?.received.some(({ subject }) => subject.route === "all")).toBe(true);
+  const { pending, fire } = await startScatter();
   await first?.stop();
   const successor = await startForeign({
     nc: server.nc,
@@ -157,6 +192,7 @@ test("W135.07: an instance that is restarted in the middle is churn", async () =
   });
   instances.push(successor);
   told.endpoints = told.endpoints.map((entry) => (entry.instanceId === first?.instanceId ? successor.entry() : entry));
+  fire(DEADLINE_MS);
   const result = await pending;
   expect(ids(result.churn)).toEqual([first?.instanceId]);
   expect(result.missing).toEqual([]);
@@ -169,18 +205,23 @@ test("W135.07: an answer from outside the frozen set is unexpected and never cou
   const silent = await start(() => NOTHING);
   instances.push(silent);
   told.endpoints = [...told.endpoints, silent.entry()];
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(ids(result.unexpected)).toEqual([stranger?.instanceId]);
   expect(ids(result.answers)).toEqual([known?.instanceId]);
   expect(ids(result.missing)).toEqual([silent.instanceId]);
 });
 
 test("W135.07: a late reply is reported but not counted, and its sender is not missing", async () => {
-  const [, slow] = await startAll(
-    undefined,
-    () => new Promise((resolve) => setTimeout(() => resolve({ seen: "late" }), 500)),
-  );
-  const result = await rig.client.scatter(ENDPOINT, "look", { at: "x" }, { deadlineMs: 300, graceMs: 2000 });
+  const [, slow] = await startAll(undefined, () => NOTHING);
+  const { pending, fire } = await startScatter({ graceMs: GRACE_MS });
+  fire(DEADLINE_MS);
+  // After these round trips the scatter has read the registry again, and only the grace period keeps it open.
+  await flushReplies();
+  await rig.client.endpoints(ENDPOINT);
+  slow?.received.find(({ subject }) => subject.route === "all")?.answer({ ok: true, data: { seen: "late" } });
+  await flushReplies();
+  fire(GRACE_MS);
+  const result = await pending;
   expect(ids(result.late)).toEqual([slow?.instanceId]);
   expect(result).toMatchObject({ complete: false, missing: [], churn: [] });
   expect(result.answers).toHaveLength(1);
@@ -246,7 +287,7 @@ test("a malformed reply from an unknown instance is reported as unexpected", asy
     answer("{", { instanceId: generateLifecycleUid(randomBytes) });
     return NOTHING;
   });
-  const result = await ask(EXPIRING_MS);
+  const result = await askUntilDeadline();
   expect(ids(result.missing)).toEqual([one?.instanceId]);
   expect(result.unexpected).toMatchObject([{ ok: false, error: { code: "internal", outcome: "unknown" } }]);
 });

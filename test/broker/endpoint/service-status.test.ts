@@ -31,7 +31,9 @@ beforeAll(async () => {
 afterAll(() => space.stop());
 
 const put = async (key: string, value: object): Promise<number> =>
-  (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value))).json<{ seq: number }>().seq;
+  (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value), { timeout: 20_000 })).json<{
+    seq: number;
+  }>().seq;
 
 /** A newly registered instance: a spec and the status "starting". */
 async function registered(epoch: number, v = 2, id = generateLifecycleUid(randomBytes)) {

@@ -9,6 +9,9 @@ import { createProber, tap } from "../../support/probe.ts";
 import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
 
+/** A request's default timeout of one second is too short for a busy machine. */
+const PATIENT = { timeout: 20_000 };
+
 const INBOX = "_INBOX.>";
 const create = (filter: string) => `$JS.API.CONSUMER.CREATE.CHAT.reader.${filter}`;
 
@@ -116,7 +119,7 @@ describe("publish entries", () => {
     const prober = createProber(nc);
     nc.subscribe("ask", { callback: (_, message) => void message.respond("yes") });
     await nc.flush();
-    expect((await root.request("ask", "", { timeout: 3000 })).string()).toBe("yes");
+    expect((await root.request("ask", "", PATIENT)).string()).toBe("yes");
     expect(await prober.isRefused({ op: "pub", subject: "anything" })).toBe(true);
   });
 
@@ -143,7 +146,11 @@ describe("consumer creates", () => {
 
   test("a publish allow whose filter tail ends in * admits a create with > and reads deeper subjects", async () => {
     const nc = await broker.login("creator");
-    const answer = await nc.request(create("chat.team.>"), JSON.stringify(body({ filter_subject: "chat.team.>" })));
+    const answer = await nc.request(
+      create("chat.team.>"),
+      JSON.stringify(body({ filter_subject: "chat.team.>" })),
+      PATIENT,
+    );
     const answered = answer.json<{ num_pending?: number }>();
     await api(root, "CONSUMER.DELETE.CHAT.reader");
     expect(answered.num_pending).toBe(2);
@@ -158,7 +165,7 @@ describe("consumer creates", () => {
       inactive_threshold: 0,
     };
     const heard = await tap(root, "somebody.else");
-    const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(config)));
+    const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(config)), PATIENT);
     expect(answer.json<{ error?: object }>().error).toBeUndefined();
     await nc.close();
     await put(root, "chat.team.a", "after its maker left");
@@ -177,7 +184,7 @@ describe("consumer creates", () => {
     ];
     const codes: unknown[] = [];
     for (const filter of tampered) {
-      const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(filter)));
+      const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(filter)), PATIENT);
       codes.push(answer.json<{ error?: { err_code: number } }>().error?.err_code);
     }
     // The filter of the subject and the one of the body differ (10131), or there are several (10137).
@@ -281,7 +288,7 @@ describe("the broker's own replies, inside one account with JetStream", () => {
 });
 
 test("strict mode refuses a PubAck aimed at PURGE as a request, and without it the broker executes it", async () => {
-  const outcome = async (jetstream: object): Promise<string[]> => {
+  const outcome = async (jetstream: object, remaining: number): Promise<string[]> => {
     const one = await startBareBroker({ A: { jetstream: true, users: { root: {} } } }, { jetstream });
     try {
       const nc = await one.login("root");
@@ -291,13 +298,14 @@ test("strict mode refuses a PubAck aimed at PURGE as a request, and without it t
       // The same stream takes the next publish after the purge, if there was one.
       await nc.flush();
       await until("the post was stored", async () => ((await streamFacts(nc, "S"))?.lastSeq ?? 0) >= 2);
+      await until("any expected purge ran", async () => (await streamFacts(nc, "S"))?.messages === remaining);
       await new Promise((resolve) => setTimeout(resolve, 200));
       return (await dump(nc, "S")).map(({ data }) => data);
     } finally {
       await one.end();
     }
   };
-  expect(await outcome({})).toEqual(["precious", "x"]);
+  expect(await outcome({}, 2)).toEqual(["precious", "x"]);
   // The PubAck's own sequence reads as "keep from here".
-  expect(await outcome({ strict: false })).toEqual(["x"]);
+  expect(await outcome({ strict: false }, 1)).toEqual(["x"]);
 });

@@ -12,7 +12,7 @@ import {
   connect,
 } from "@nats-io/transport-node";
 import { encodeAuthorizationResponse, createAccount, type KeyPair, decode, encodeUser, fromPublic } from "@nats-io/jwt";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts";
 import { type BareOperator, type BareUser, NO_LIMITS, startBareOperator } from "../../support/bare-operator.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
@@ -80,8 +80,10 @@ describe("user JWTs", () => {
   afterAll(() => broker.end());
   const soon = (seconds: number): number => Math.floor(Date.now() / 1000) + seconds;
 
-  test("an expired one: status, disconnect, and a reconnect that asks the authenticator again", async () => {
-    let current: BareUser = await broker.user("A", {}, soon(2));
+  test.concurrent("an expired one: status, disconnect, and a reconnect that asks the authenticator again", async ({
+    expect,
+  }) => {
+    let current: BareUser = await broker.user("A", {}, soon(4));
     let asked = 0;
     const nc = await broker.login(
       () => {
@@ -99,8 +101,10 @@ describe("user JWTs", () => {
     expect(seen.map(({ type }) => type)).toContain("disconnect");
   });
 
-  test("presenting an expired JWT again closes the client, possibly with another error", async () => {
-    const nc = await broker.login(await broker.user("A", {}, soon(2)), { reconnect: true, reconnectTimeWait: 50 });
+  test.concurrent("presenting an expired JWT again closes the client, possibly with another error", async ({
+    expect,
+  }) => {
+    const nc = await broker.login(await broker.user("A", {}, soon(4)), { reconnect: true, reconnectTimeWait: 50 });
     const seen = statuses(nc);
     const cause = await nc.closed();
     // Refused, expired, or let in for a moment and then cut: the last error differs, the first does not.
@@ -169,13 +173,14 @@ describe("user JWTs", () => {
 });
 
 describe("login", () => {
-  let broker: TestBroker;
-  beforeAll(async () => {
-    broker = await startBroker({ lines: ['authorization { user: "a", password: "b", timeout: 1 }'] });
-  });
-  afterAll(() => broker.stop());
+  async function startWithAuthTimeout(seconds: number): Promise<TestBroker> {
+    const broker = await startBroker({ lines: [`authorization { user: "a", password: "b", timeout: ${seconds} }`] });
+    onTestFinished(() => broker.stop());
+    return broker;
+  }
 
   test("a silent client is disconnected after the auth timeout", async () => {
+    const broker = await startWithAuthTimeout(1);
     const text = await new Promise<string>((resolve, reject) => {
       const socket = dial(broker.port, "127.0.0.1");
       let said = "";
@@ -187,6 +192,7 @@ describe("login", () => {
   });
 
   test("a CONNECT longer than max_control_line is dropped, and the client is not told that its line was too long", async () => {
+    const broker = await startWithAuthTimeout(20);
     const user = "u".repeat(70_000);
     const failure = await connect({ servers: broker.url, user, pass: "x", timeout: 6000, reconnect: false }).then(
       () => undefined,

@@ -211,7 +211,7 @@ describe("import authorization", () => {
     const stranger = await broker.login(await broker.user("STRANGER"));
     const before = await dump(store, "CHAT");
     stranger.publish("chat.stolen", "x");
-    await expect(stranger.request(`${NEXT}.own`, '{"batch":1,"no_wait":true}', { timeout: 2000 })).rejects.toThrow(
+    await expect(stranger.request(`${NEXT}.own`, '{"batch":1,"no_wait":true}', { timeout: 20_000 })).rejects.toThrow(
       RequestError,
     );
     await put(front, "chat.after", "order");
@@ -224,11 +224,12 @@ describe("pulls over a single-response export", () => {
     await makeDurable(store, "BOX", "wide", { filter_subject: "box.wide" });
     for (let n = 0; n < 3; n += 1) await put(store, "box.wide", `${n}`);
     const inbox = await tap(front, "_INBOX.wide");
-    pulls(front, "wide", "_INBOX.wide", { batch: 3, expires: 1e9 });
+    pulls(front, "wide", "_INBOX.wide", { ...WAITING, batch: 3 });
     await until(
       "all three are handed out",
       async () => (await api(store, "CONSUMER.INFO.BOX.wide"))["num_ack_pending"] === 3,
     );
+    await until("the first came", () => inbox.messages.length > 0);
     await front.flush();
     expect(inbox.messages.map((message) => message.string())).toEqual(["0"]);
   });
@@ -282,10 +283,11 @@ describe("pulls over a single-response export", () => {
     const leaver = await broker.login(await broker.user("FRONT"));
     leaver.publish(`${NEXT}.endless`, "", { reply: "live.endless" });
     pulls(leaver, "endless", "live.endless", { batch: 1 });
+    await until("both wait", async () => (await facts()) === 2);
     pulls(leaver, "endless", "live.endless", { batch: 1, expires: 1e9 });
-    await until("all three wait", async () => (await facts()) === 3);
+    await leaver.flush();
     await leaver.close();
-    await until("the bounded one ended", async () => (await facts()) === 2);
+    await until("the bounded one expired", () => listener.messages.some(({ headers }) => headers?.code === 408));
     await new Promise((resolve) => setTimeout(resolve, 1500));
     expect(await facts()).toBe(2);
     listener.stop();

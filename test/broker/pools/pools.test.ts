@@ -177,7 +177,8 @@ test("a corrupt item is read from its acceptance, and one that was never accepte
   const { streams } = await jetstreamManager(store);
   const { subject = "" } = (await streams.getMessage("EPW_main", { last_by_subj: subjects.allItems })) ?? {};
   await streams.purge("EPW_main", { filter: subject });
-  for (const each of [subject, `${subject}-unknown`, subjects.item("malformed")]) await store.request(each, "{");
+  for (const each of [subject, `${subject}-unknown`, subjects.item("malformed")])
+    await store.request(each, "{", { timeout: 20_000 });
   await work(ann, "corrupt", async (text) => text);
   await expectDepth("corrupt", 0);
   expect(await goal.result()).toBe("text");

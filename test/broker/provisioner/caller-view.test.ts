@@ -70,7 +70,9 @@ afterAll(async () => {
 const someone = (who: Principal): Caller => ({ principal: who, uid: generateLifecycleUid(randomBytes) });
 const context = (auth: "static" | "open" = "static") => ({ store: store.nc, names, settings: { auth } });
 const put = (bucket: "records" | "acl", key: string, value: unknown) =>
-  store.nc.request(kvKey(names.bucket[bucket], key), typeof value === "string" ? value : JSON.stringify(value));
+  store.nc.request(kvKey(names.bucket[bucket], key), typeof value === "string" ? value : JSON.stringify(value), {
+    timeout: 20_000,
+  });
 
 async function register(endpoint: string, owner: string): Promise<void> {
   const spec = { endpoint, owner, clusterDigests: [], protocol: { v: 2 } };
@@ -119,6 +121,7 @@ describe("the provisioner's reply", () => {
     const removed = await store.nc.request(
       jsApi.streamPurge(bucketStream(names.bucket.acl)),
       JSON.stringify({ filter: kvKey(names.bucket.acl, key) }),
+      { timeout: 20_000 },
     );
     expect(removed.json()).toMatchObject({ success: true });
     await put("acl", `${OTHER}.odd.${odd.uid}`, { v: 1, capabilities: [ENDPOINT] });
@@ -179,7 +182,7 @@ describe("the provisioner's reply", () => {
 
 describe("the server's descriptor", () => {
   /** Serves the endpoint as an actor of the owner; the provisioner answers from the rows until it is taken away. */
-  async function serving(): Promise<{ served: ServedEndpoint; provisioner: Foreign }> {
+  async function serving(deadlineMs = 20_000): Promise<{ served: ServedEndpoint; provisioner: Foreign }> {
     const me = someone(principal(OWNER, "service"));
     const provisioner = await startForeign({
       nc: store.nc,
@@ -221,7 +224,7 @@ describe("the server's descriptor", () => {
         poke: () => Promise.resolve(undefined),
       }),
       registrationRevision: () => 1,
-      view: trustedView({ call, endpoint: ENDPOINT, contract, deadlineMs: 300 }),
+      view: trustedView({ call, endpoint: ENDPOINT, contract, deadlineMs }),
       checkTarget: () => Promise.resolve(),
       concurrency: 16,
       perCaller: 16,
@@ -279,7 +282,7 @@ describe("the server's descriptor", () => {
 
   test("PA.10 is unavailable after a short deadline if the provisioner hangs", async () => {
     await register(ENDPOINT, OWNER);
-    const { provisioner } = await serving();
+    const { provisioner } = await serving(300);
     await provisioner.stop();
     const silent = await startForeign({
       nc: store.nc,
@@ -292,6 +295,6 @@ describe("the server's descriptor", () => {
       ok: false,
       error: { code: "unavailable" },
     });
-    expect(silent.received).toHaveLength(1);
+    await expect.poll(() => silent.received).toHaveLength(1);
   });
 });

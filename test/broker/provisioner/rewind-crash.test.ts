@@ -28,7 +28,7 @@ async function startRig() {
   const context = { space: "main", store: nc, names: spaceNames("main"), subjects: spaceSubjects("main") };
   const rewound: string[] = [];
   const send = ({ config }: ConsumerSpec, text: string) =>
-    nc.request(config.filter_subject.replaceAll(/[*>]/g, "x"), text);
+    nc.request(config.filter_subject.replaceAll(/[*>]/g, "x"), text, { timeout: 20_000 });
   const reset = ({ stream, name }: ConsumerSpec, seq: number) =>
     apiRequest(nc, jsApi.consumerReset(stream, name), "reset", { seq });
   const state = ({ stream, name }: ConsumerSpec) => durableState(nc, stream, name);

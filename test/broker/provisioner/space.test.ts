@@ -11,6 +11,9 @@ import { SpaceSettings } from "../../../shared/protocol/chat/space-settings.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 
+/** A request's default timeout of one second is too short for a busy machine. */
+const PATIENT = { timeout: 20_000 };
+
 let space: TestSpace;
 beforeAll(async () => {
   space = await startSpace();
@@ -110,7 +113,7 @@ describe("several spaces on one broker", () => {
   });
 
   test("W2.01: an operator of one space reaches nothing of the other", async () => {
-    await failure(space.call("space", {}, { space: "lab", as: space.operator("main"), deadlineMs: 2000 })).then(
+    await failure(space.call("space", {}, { space: "lab", as: space.operator("main"), deadlineMs: 20_000 })).then(
       (error) => expect(["permission-denied", "unavailable"]).toContain(error.code),
     );
   });
@@ -123,7 +126,7 @@ describe("limits of the accounts", () => {
       const agent = await small.mint({ actor: "filler", publish: ["general"] });
       const nc = await small.connect(agent);
       const subject = spaceSubjects("main").chat(agent.view.principal, "general");
-      const fill = async (): Promise<unknown> => (await nc.request(subject, new Uint8Array(200_000))).json();
+      const fill = async (): Promise<unknown> => (await nc.request(subject, new Uint8Array(200_000), PATIENT)).json();
       expect(await fill()).toMatchObject({ stream: "CHAT_main" });
       await small.trust("space", "--space", "main", "--server", small.url, "--disk-bytes", "1000000");
       await small.trust("space", "--space", "main", "--server", small.url);
@@ -138,7 +141,10 @@ describe("faults", () => {
   test("kill -9 of the provisioner: a new process serves again under a higher epoch", async () => {
     const before = space.provisioner.pid();
     await space.provisioner.kill("SIGKILL");
-    expect((await failure(space.call("space", {}, { deadlineMs: 3000 }))).code).toBe("unavailable");
+    // A call times out until the broker has noticed the closed connection.
+    await expect
+      .poll(async () => (await failure(space.call("space", {}, { deadlineMs: 3000 }))).code)
+      .toBe("unavailable");
     await space.provisioner.restart();
     expect(space.provisioner.pid()).not.toBe(before);
     await space.call("space", {});
@@ -162,11 +168,15 @@ describe("faults", () => {
     const { dm } = spaceNames("main");
     const store = await space.store();
     const { config } = await streamState(store, dm);
-    const changed = await store.request(jsApi.streamUpdate(dm), JSON.stringify({ ...config, allow_direct: true }));
+    const changed = await store.request(
+      jsApi.streamUpdate(dm),
+      JSON.stringify({ ...config, allow_direct: true }),
+      PATIENT,
+    );
     expect(changed.json()).toMatchObject({ config: { allow_direct: true } });
     const { findings } = (await space.call("check", {})) as { findings: { message: string; next: string }[] };
     expect(findings).toEqual([expect.objectContaining({ message: `${dm}: allow_direct is true, expected false` })]);
-    await store.request(jsApi.streamUpdate(dm), JSON.stringify({ ...config, allow_direct: false }));
+    await store.request(jsApi.streamUpdate(dm), JSON.stringify({ ...config, allow_direct: false }), PATIENT);
   });
 });
 

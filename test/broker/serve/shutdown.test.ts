@@ -42,7 +42,7 @@ afterAll(async () => {
   await broker.stop();
 });
 
-const step = (id: string, ms: number, deadlineMs = 2000): Promise<unknown> =>
+const step = (id: string, ms: number, deadlineMs = 20_000): Promise<unknown> =>
   call(STEP_ENDPOINT, "step", { id, ms }, { deadlineMs });
 
 /** How a call ended: `ok`, or code and outcome. */
@@ -70,7 +70,7 @@ describe("kill -9", () => {
 
   async function kill(): Promise<void> {
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise((resolve) => child.once("exit", resolve));
+    const gone = new Promise((resolve) => child.once("close", resolve));
     child.kill("SIGKILL");
     await gone;
   }
@@ -95,13 +95,13 @@ describe("kill -9", () => {
   test("W133.08 after the reply: executed, and the next call has no responders", async () => {
     expect(await ended(step("c", 0))).toBe("ok");
     await kill();
-    await expect.poll(() => ended(step("d", 0))).toBe("unavailable not-executed");
+    await expect.poll(() => ended(step("d", 0, 2000))).toBe("unavailable not-executed");
     expect(lines).toEqual(["serving", "begin c", "end c"]);
   });
 
   test("W134.01 calls to a stopped server are unavailable and are not queued", async () => {
     await kill();
-    await expect.poll(() => ended(step("e", 0))).toBe("unavailable not-executed");
+    await expect.poll(() => ended(step("e", 0, 2000))).toBe("unavailable not-executed");
     const heard: string[] = [];
     const next = await startStep((id) => void heard.push(id));
     expect(await ended(step("f", 0))).toBe("ok");
@@ -113,13 +113,18 @@ describe("kill -9", () => {
     const verdicts = new Map<string, Promise<string>>();
     const began = Date.now();
     let dying: Promise<void> | undefined;
+    // However slow the server is, it answers the first call before it dies.
+    const killAfterFirstAnswer = async (): Promise<void> => {
+      await verdicts.get("n0");
+      await kill();
+    };
     for (let index = 0; Date.now() - began < 900; index += 1) {
       const id = `n${index}`;
-      verdicts.set(id, ended(step(id, index % 7, 1500)));
+      verdicts.set(id, ended(step(id, index % 7, index === 0 ? 20_000 : 1500)));
       if (index % 8 === 0) await sleep(1);
-      if (Date.now() - began > 400) dying ??= kill();
+      if (Date.now() - began > 400) dying ??= killAfterFirstAnswer();
     }
-    await dying;
+    await (dying ?? killAfterFirstAnswer());
     const ends = await Promise.all([...verdicts].map(async ([id, verdict]) => [id, await verdict] as const));
     const known = ["ok", "unavailable not-executed", "deadline-exceeded unknown", "resource-exhausted not-executed"];
     expect(ends.filter(([, verdict]) => !known.includes(verdict))).toEqual([]);
@@ -164,6 +169,8 @@ describe("drain", () => {
     let stopping: Promise<void> | undefined;
     for (let index = 0; index < 1500; index += 1) {
       const id = `n${index}`;
+      // Keeps the calls from outrunning a slow broker and reaching the caller's limit of pending calls.
+      await verdicts.get(`n${index - 500}`);
       verdicts.set(id, ended(step(id, index % 20, 10_000)));
       if (index % 16 === 0) await sleep(1);
       if (index === 700) stopping = server.stop();
