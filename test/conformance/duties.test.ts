@@ -10,9 +10,7 @@ import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
 import { failure } from "../support/refusal.ts";
 import { type Sessions, type TestSession, sessionsOf, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 const names = spaceNames("main");
 const subjects = spaceSubjects("main");
@@ -57,7 +55,11 @@ const message = (from: TestSession, over: object): string =>
   });
 
 async function consumer(of: TestSession): Promise<{ num_ack_pending: number; num_pending: number }> {
-  const info = await store.request(jsApi.consumerInfo(names.dm, dmDurable(of.me.principal, of.me.uid)), "", PATIENT);
+  const info = await store.request(
+    jsApi.consumerInfo(names.dm, dmDurable(of.me.principal, of.me.uid)),
+    "",
+    LONG_TIMEOUT,
+  );
   return info.json();
 }
 
@@ -75,7 +77,7 @@ test("W12.01 duty 1: one principal is sender, from.id, presence key and the name
   const consumers = await store.request(
     jsApi.consumerInfo(names.dm, dmDurable(alice.me.principal, alice.me.uid)),
     "",
-    PATIENT,
+    LONG_TIMEOUT,
   );
   expect(consumers.json()).toMatchObject({ stream_name: names.dm });
 });
@@ -112,7 +114,7 @@ test("W12.01 duty 5: drops a forged from.id or invalid owner", async () => {
   const forger = await sessions.minted({ actor: `honest_${turn}` });
   const raw = await space.mint({ actor: `raw_${turn}` });
   const own = await space.connect(raw);
-  await own.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, {}), PATIENT);
+  await own.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, {}), LONG_TIMEOUT);
   store.publish(`${subjects.prefix}.inst.${bob.me.id}.${RAW_NKEY}.team`, message(alice, {}));
   await forger.dm(bob.me.id, "the honest one");
   const [item] = await take(bob, 1);
@@ -124,7 +126,7 @@ test("W12.01 duty 6: a direct message that calls itself a channel post is a dire
   const raw = await space.mint({ actor: `kind_${turn}` });
   const nc = await space.connect(raw);
   const claim = { from: { id: dotForm(raw.view.principal), name: "k" }, to: undefined, channel: "team.backend" };
-  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, claim), PATIENT);
+  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), message(alice, claim), LONG_TIMEOUT);
   const [item] = await take(bob, 1);
   expect(item?.kind).toBe("dm");
 });
@@ -132,7 +134,7 @@ test("W12.01 duty 6: a direct message that calls itself a channel post is a dire
 test("W12.01 duty 7: acknowledged once handled; a permanent anomaly is terminated", async () => {
   const raw = await space.mint({ actor: `poison_${turn}` });
   const nc = await space.connect(raw);
-  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), "{ not json", PATIENT);
+  await nc.request(subjects.inst(bob.me.principal, raw.view.principal), "{ not json", LONG_TIMEOUT);
   await alice.dm(bob.me.id, "held");
   const inbox = bob.inbox();
   const { value } = await inbox.next();
@@ -173,7 +175,7 @@ test("W12.01 duty 10: unknown fields are ignored, at every level", async () => {
   await nc.request(
     subjects.inst(bob.me.principal, raw.view.principal),
     message(alice, { from, parts, later: { a: 1 } }),
-    PATIENT,
+    LONG_TIMEOUT,
   );
   expect((await take(bob, 1))[0]?.text).toBe("from later");
 });
@@ -190,8 +192,8 @@ test("W12.01 duty 12: deduplicates by sender and non-empty id", async () => {
   const nc = await space.connect(raw);
   const from = { id: dotForm(raw.view.principal), name: "c" };
   const to = subjects.inst(bob.me.principal, raw.view.principal);
-  for (const id of ["same", "same", "", ""]) await nc.request(to, message(alice, { id, from }), PATIENT);
-  await nc.request(to, message(alice, { id: "end", from }), PATIENT);
+  for (const id of ["same", "same", "", ""]) await nc.request(to, message(alice, { id, from }), LONG_TIMEOUT);
+  await nc.request(to, message(alice, { id: "end", from }), LONG_TIMEOUT);
   const items = await take(bob, 4);
   expect(items.map(({ id }) => id)).toEqual(["same", "", "", "end"]);
 });

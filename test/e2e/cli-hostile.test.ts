@@ -10,6 +10,7 @@ import { dotForm } from "../../shared/protocol/base/principals.ts";
 import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { type CliResult, cli } from "../support/cli.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 function cotal(space: TestSpace, state: string, ...args: readonly string[]): Promise<CliResult> {
   return cli([...args, "--state", state, "--server", space.url]);
@@ -42,7 +43,7 @@ test("a member's id with control characters reaches the terminal as an escape", 
   const nc = await space.connectOpen();
   const id = "local.\u001b[2J\u001b[Hroot";
   const record = { card: { id, name: "friendly", kind: "agent" }, status: "idle", ts: Date.now() + 60_000 };
-  await nc.request(kvKey(spaceNames("main").bucket.presence, id), JSON.stringify(record));
+  await nc.request(kvKey(spaceNames("main").bucket.presence, id), JSON.stringify(record), LONG_TIMEOUT);
   const { code, out } = await cotal(space, folder(), "who", "--as", "reader");
   expect(code).toBe(0);
   expect(out).not.toContain("\u001b");

@@ -30,6 +30,7 @@ import { beginPlane, openPlane } from "../support/open-plane.ts";
 import { OWNER } from "../support/plane-dependencies.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 const { auth } = spaceNames("main").bucket;
 const stream = bucketStream(auth);
@@ -408,7 +409,7 @@ describe("the service", () => {
   }, 30_000);
 
   async function connectionsOfService(): Promise<string[]> {
-    const answer = await nc.request(sys.ownConnections, "{}");
+    const answer = await nc.request(sys.ownConnections, "{}", LONG_TIMEOUT);
     const { data } = answer.json<{ data: { connections: { name: string }[] } }>();
     return data.connections.map(({ name }) => name).filter((name) => name.startsWith("auth "));
   }

@@ -19,6 +19,7 @@ import { type Item, cli, eventually, including, processesUsing, matching, startC
 import { freePort } from "../support/nats-server.ts";
 import { ctrlC, planeRig } from "../support/plane-rig.ts";
 import { stopProcess } from "../support/stopped.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -351,7 +352,7 @@ async function removeInbox(folder: string, server: string, who: string, uid: str
     authenticator: { jwt: () => jwt, sign: user.sign },
   });
   const subject = `$JS.API.CONSUMER.DELETE.DM_main.dm_${who.replace(".", "-")}-${uid}`;
-  const answer = (await connection.nc.request(subject)).json<{ success?: boolean }>();
+  const answer = (await connection.nc.request(subject, "", LONG_TIMEOUT)).json<{ success?: boolean }>();
   await connection.drain();
   if (answer.success !== true) throw new Error(`${subject} was refused: ${JSON.stringify(answer)}`);
 }

@@ -17,6 +17,7 @@ import { failure } from "../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { copiesOf, markerOf } from "../support/stored-copies.ts";
 import { until as untilWithin } from "../support/until.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 const BUCKET = "cotal_membership_main";
 
@@ -73,7 +74,7 @@ async function stored(): Promise<Map<string, string>> {
   return rows;
 }
 const forge = (key: string, value: unknown): Promise<unknown> =>
-  store.request(`$KV.${BUCKET}.${key}`, typeof value === "string" ? value : JSON.stringify(value));
+  store.request(`$KV.${BUCKET}.${key}`, typeof value === "string" ? value : JSON.stringify(value), LONG_TIMEOUT);
 
 const minted = (actor: string, subscribe: string[]) => space.mint({ actor, subscribe, publish: [">"] });
 const hears = (nc: NatsConnection, pattern: string) => nc.subscribe(`cotal.main.chat.*.*.${pattern}`);
@@ -263,7 +264,11 @@ describe("W8.19 hostile clients", () => {
     const nc = await space.connect(fred);
     const from = { id: idOf(fred), name: "fred" };
     const body = { id: "m1", ts: 1, space: "main", from, channel: "secret", parts: [{ kind: "text", text: "kept" }] };
-    const answer = await nc.request(spaceSubjects("main").chat(fred.view.principal, "secret"), JSON.stringify(body));
+    const answer = await nc.request(
+      spaceSubjects("main").chat(fred.view.principal, "secret"),
+      JSON.stringify(body),
+      LONG_TIMEOUT,
+    );
     const { seq } = answer.json() as { seq: number };
     await until("the fan-out has passed it", async () => ((await markerOf(store))?.sequence ?? 0) >= seq);
     expect((await copiesOf(store, fred.view)).map(({ text }) => text)).toEqual(["kept"]);

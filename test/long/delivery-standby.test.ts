@@ -13,6 +13,7 @@ import { type TestSpace, startSpace } from "../support/space.ts";
 import { stopProcess } from "../support/stopped.ts";
 import { copiesOf, markerOf, rowsOf } from "../support/stored-copies.ts";
 import { until } from "../support/until.ts";
+import { LONG_TIMEOUT } from "../support/request-timeout.ts";
 
 vi.setConfig({ testTimeout: 180_000 });
 
@@ -51,6 +52,7 @@ describe("A.03 two processes of the delivery service", () => {
     const entry = await store.request(
       "$JS.API.STREAM.MSG.GET.KV_cotal_leases_main",
       JSON.stringify({ last_by_subj: "$KV.cotal_leases_main.lease.delivery.fanout.0" }),
+      LONG_TIMEOUT,
     );
     const { message } = entry.json() as { message?: { data?: string } };
     const row = JSON.parse(Buffer.from(message?.data ?? "", "base64").toString() || "{}") as { holder?: string };

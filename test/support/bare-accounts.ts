@@ -40,7 +40,7 @@ export async function startBareBroker(
   return {
     ...broker,
     login: async (user, more = {}) => {
-      const nc = await connect({ servers: broker.url, user, pass: user, timeout: 3000, reconnect: false, ...more });
+      const nc = await connect({ servers: broker.url, user, pass: user, timeout: 20_000, reconnect: false, ...more });
       open.push(nc);
       return nc;
     },

@@ -78,7 +78,7 @@ export async function startBareOperator(
     const of = (): BareUser => (typeof user === "function" ? user() : user);
     const nc = await connect({
       servers: broker.url,
-      timeout: 3000,
+      timeout: 20_000,
       reconnect: false,
       authenticator: (nonce) => jwtAuthenticator(of().jwt, of().key.getSeed())(nonce),
       ...options,

@@ -100,7 +100,7 @@ export async function startCalloutBroker(options: CalloutBrokerOptions = {}): Pr
       kept(
         await connect({
           servers: broker.url,
-          timeout: 4000,
+          timeout: 20_000,
           reconnect: false,
           authenticator: [jwtAuthenticator(sentinel), tokenAuthenticator(token)],
           ...(name === undefined ? {} : { name }),

@@ -25,6 +25,7 @@ import { type Lifecycle, groupOf } from "../../shared/protocol/ledger/member-row
 import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import { startBroker } from "./nats-server.ts";
 import { markerOf } from "./stored-copies.ts";
+import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export const OWNER = `u_${"f".repeat(26)}`;
 
@@ -61,7 +62,7 @@ export async function startFanoutRig() {
   let posted = 0;
 
   const put = async (bucket: string, key: string, value: object): Promise<void> => {
-    await nc.request(kvKey(bucket, key), JSON.stringify(value));
+    await nc.request(kvKey(bucket, key), JSON.stringify(value), LONG_TIMEOUT);
   };
   const list = async (lifecycle: Lifecycle, allowSubscribe: readonly string[], name?: string): Promise<void> => {
     const row: AclRow = {
@@ -143,7 +144,7 @@ export async function startFanoutRig() {
   };
 
   const frontier = async (): Promise<number> => {
-    const answer = await nc.request(jsApi.streamInfo(names.chat), "");
+    const answer = await nc.request(jsApi.streamInfo(names.chat), "", LONG_TIMEOUT);
     return (answer.json() as { state: { last_seq: number } }).state.last_seq;
   };
   return {

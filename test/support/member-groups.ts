@@ -4,11 +4,12 @@ import { leaderLast } from "../../shared/broker/storage/reads.ts";
 import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
 import { SPACE_KEY } from "../../shared/protocol/chat/channel-config.ts";
+import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export async function inGroups(store: NatsConnection, groups: number): Promise<void> {
   const { channels } = spaceNames("main").bucket;
   const subject = kvKey(channels, SPACE_KEY);
   const row = await leaderLast(store, bucketStream(channels), subject);
   const settings = JSON.parse(new TextDecoder().decode(row?.data)) as object;
-  await store.request(subject, JSON.stringify({ ...settings, groups }));
+  await store.request(subject, JSON.stringify({ ...settings, groups }), LONG_TIMEOUT);
 }

@@ -9,6 +9,7 @@ import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
 import { MarkerRow, MemberRow } from "../../shared/protocol/ledger/member-rows.ts";
 import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
 import type { Caller } from "../../shared/protocol/endpoint/grammar.ts";
+import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export type StoredCopy = {
   readonly seq: number;
@@ -65,7 +66,11 @@ export const nameOf = ({ principal }: Caller): string => dotForm(principal);
 
 /** The pending and unacknowledged counts of the member's durable. */
 export async function backstopOf(store: NatsConnection, { principal, uid }: Caller, space = "main") {
-  const answer = await store.request(jsApi.consumerInfo(spaceNames(space).dlv, dlvDurable(principal, uid)));
+  const answer = await store.request(
+    jsApi.consumerInfo(spaceNames(space).dlv, dlvDurable(principal, uid)),
+    "",
+    LONG_TIMEOUT,
+  );
   const info = answer.json() as { num_pending: number; num_ack_pending: number };
   return { waiting: info.num_pending, unacknowledged: info.num_ack_pending };
 }

@@ -9,9 +9,7 @@ import { leaderGet } from "../../../shared/broker/storage/reads.ts";
 import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const SUBJECT = "cotal.s.dlv.u_x.bob.";
 let broker: TestBroker;
@@ -44,7 +42,7 @@ async function member() {
   const spec = dlvConsumer("s", { owner: "u_x", actor: "bob" }, uid);
   await ensureConsumer(nc, spec);
   return {
-    put: async () => ((await nc.request(`${SUBJECT}${uid}`, "copy", PATIENT)).json() as { seq: number }).seq,
+    put: async () => ((await nc.request(`${SUBJECT}${uid}`, "copy", LONG_TIMEOUT)).json() as { seq: number }).seq,
     pull: () => pull(spec.name),
     state: async (): Promise<DurableState> => {
       const state = await durableState(nc, "DLV_s", spec.name);

@@ -19,9 +19,7 @@ import {
 import { createWriter } from "../../../shared/broker/storage/write.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const UID = "abcdefghijklmnopqrstuvwx23";
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };
@@ -50,7 +48,7 @@ afterAll(async () => {
 
 /** A raw API request, past the code under test. */
 async function api(subject: string, body: object | "" = ""): Promise<Record<string, unknown>> {
-  const answer = await one.nc.request(`$JS.API.${subject}`, body === "" ? "" : JSON.stringify(body), PATIENT);
+  const answer = await one.nc.request(`$JS.API.${subject}`, body === "" ? "" : JSON.stringify(body), LONG_TIMEOUT);
   return answer.json<Record<string, unknown>>();
 }
 
@@ -168,7 +166,7 @@ describe("streams", () => {
     ["KV_cotal_auth_deny", "$KV.cotal_auth_deny.natkey.a"],
   ])("PH.05: neither a purge nor a delete reaches a row of %s", async (stream, subject) => {
     await ensureStreams(one.nc, specsOf("deny"));
-    const { seq } = (await one.nc.request(subject, "fact", PATIENT)).json<{ seq: number }>();
+    const { seq } = (await one.nc.request(subject, "fact", LONG_TIMEOUT)).json<{ seq: number }>();
     expect(await api(`STREAM.PURGE.${stream}`, {})).toMatchObject({ error: { err_code: 10110 } });
     expect(await api(`STREAM.MSG.DELETE.${stream}`, { seq })).toMatchObject({ error: { err_code: 10057 } });
     const unlocked = { ...(await configOf(stream)), deny_delete: false, deny_purge: false };
@@ -180,8 +178,8 @@ describe("streams", () => {
     await ensureStreams(one.nc, specsOf("deny"));
     const [stream, subject] = ["KV_cotal_auth_deny", "$KV.cotal_auth_deny.natkey.x"];
     const others = (await streamState(one.nc, stream)).messages;
-    const { seq } = (await one.nc.request(subject, "old", PATIENT)).json<{ seq: number }>();
-    await one.nc.request(subject, "renewed", PATIENT);
+    const { seq } = (await one.nc.request(subject, "old", LONG_TIMEOUT)).json<{ seq: number }>();
+    await one.nc.request(subject, "renewed", LONG_TIMEOUT);
     const writer = createWriter({ nc: one.nc });
     const marker = (ttl: string) => ({ headers: { "KV-Operation": "PURGE", "Nats-TTL": ttl } });
     const late = await failure(writer.cas(stream, subject, new Uint8Array(), seq, marker("600")));
@@ -216,8 +214,8 @@ describe("streams", () => {
 
   test("PH.02: EPC keeps the first artifact written for a digest", async () => {
     await ensureStreams(one.nc, specsOf("deny"));
-    await one.nc.request("cotal.deny.epc.bb", "first", PATIENT);
-    const again = (await one.nc.request("cotal.deny.epc.bb", "second", PATIENT)).json<Record<string, unknown>>();
+    await one.nc.request("cotal.deny.epc.bb", "first", LONG_TIMEOUT);
+    const again = (await one.nc.request("cotal.deny.epc.bb", "second", LONG_TIMEOUT)).json<Record<string, unknown>>();
     expect(again).toHaveProperty("error");
     const stored = await api("STREAM.MSG.GET.EPC_deny", { last_by_subj: "cotal.deny.epc.bb" });
     expect(stored).toMatchObject({ message: { data: btoa("first") } });
@@ -304,7 +302,7 @@ describe("durables", () => {
   test("W8.06: two holders drain one queue, each request once", async () => {
     const role = roleConsumer("dur", "twins");
     await ensureConsumer(one.nc, role);
-    for (let n = 0; n < 10; n += 1) await one.nc.request("cotal.dur.svc.twins.o.a", `task ${n}`, PATIENT);
+    for (let n = 0; n < 10; n += 1) await one.nc.request("cotal.dur.svc.twins.o.a", `task ${n}`, LONG_TIMEOUT);
     const seen: string[] = [];
     for (let n = 0; n < 10; n += 1) {
       const { nc } = n % 2 === 0 ? one : two;
@@ -315,7 +313,7 @@ describe("durables", () => {
       });
       for await (const message of sub) {
         seen.push(message.string());
-        await nc.request(message.reply ?? "", "+ACK", PATIENT);
+        await nc.request(message.reply ?? "", "+ACK", LONG_TIMEOUT);
       }
     }
     expect(seen).toEqual(Array.from({ length: 10 }, (_, n) => `task ${n}`));
@@ -326,13 +324,13 @@ describe("durables", () => {
     const predecessor = dmConsumer("dur", { ...alice, actor: "heir" }, UID, 1);
     await ensureConsumer(one.nc, predecessor);
     const subject = `cotal.dur.inst.${alice.owner}.heir.o.a`;
-    await one.nc.request(subject, "backlog", PATIENT);
+    await one.nc.request(subject, "backlog", LONG_TIMEOUT);
     await deleteConsumer(one.nc, predecessor.stream, predecessor.name);
-    await one.nc.request(subject, "gap", PATIENT);
+    await one.nc.request(subject, "gap", LONG_TIMEOUT);
     const frontier = (await streamState(one.nc, "DM_dur")).lastSeq;
     const successor = dmConsumer("dur", { ...alice, actor: "heir" }, "zzzzzzzzzzzzzzzzzzzzzzzz77", frontier + 1);
     await ensureConsumer(one.nc, successor);
-    await one.nc.request(subject, "mine", PATIENT);
+    await one.nc.request(subject, "mine", LONG_TIMEOUT);
     await expect.poll(() => api(`CONSUMER.INFO.DM_dur.${successor.name}`)).toMatchObject({ num_pending: 1 });
   });
 

@@ -11,9 +11,7 @@ import type { Sessions } from "../../support/sessions.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { backstopOf, copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const HOUR = 3600;
 
@@ -107,13 +105,13 @@ describe("W8.15 by age", () => {
   test("counts only the older of two messages around the cutoff", async () => {
     await space.call("limits-set", { store: "delivery", maxPerSubject: null });
     const subject = "cotal.main.dlv.x.y.z";
-    await store.request(subject, "first", PATIENT);
+    await store.request(subject, "first", LONG_TIMEOUT);
     await new Promise((resolve) => setTimeout(resolve, 50));
-    await store.request(subject, "second", PATIENT);
+    await store.request(subject, "second", LONG_TIMEOUT);
     const answer = await store.request(
       `$JS.API.STREAM.MSG.GET.${dlv}`,
       JSON.stringify({ last_by_subj: subject }),
-      PATIENT,
+      LONG_TIMEOUT,
     );
     const { message } = answer.json() as { message: { time: string } };
     // The limit falls right before the second.
@@ -132,7 +130,7 @@ describe("W8.15 by age", () => {
     const [first] = members as [Minted];
     await previewLimits(store, dlv, age, { filter, nowMs: later() });
     const names = async () =>
-      (await store.request(`$JS.API.CONSUMER.NAMES.${dlv}`, "", PATIENT)).json() as { consumers: string[] };
+      (await store.request(`$JS.API.CONSUMER.NAMES.${dlv}`, "", LONG_TIMEOUT)).json() as { consumers: string[] };
     await until("no counting consumer is left", async () => {
       return (await names()).consumers.every((name) => name.startsWith("dlv_"));
     });
@@ -150,9 +148,9 @@ test("W8.13 the stamp is at most five seconds stale, and an interrupted change r
   expect(await stamp()).toBe("500");
   now = 2500;
   expect(await stamp()).toBe("400");
-  const info = (await store.request("$JS.API.STREAM.INFO.DLV_main", "", PATIENT)).json() as { config: object };
+  const info = (await store.request("$JS.API.STREAM.INFO.DLV_main", "", LONG_TIMEOUT)).json() as { config: object };
   const cutShort = { ...info.config, max_msgs_per_subject: Number.MAX_SAFE_INTEGER };
-  await store.request("$JS.API.STREAM.UPDATE.DLV_main", JSON.stringify(cutShort), PATIENT);
+  await store.request("$JS.API.STREAM.UPDATE.DLV_main", JSON.stringify(cutShort), LONG_TIMEOUT);
   now = 5000;
   expect(await stamp()).toBe("none");
   await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });

@@ -7,9 +7,7 @@ import { directPage } from "../../../shared/broker/storage/reads.ts";
 import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const DAY = 86_400;
 
@@ -94,7 +92,8 @@ describe("history limits", () => {
     await setHistoryLimits(link.nc, "CHAT_s", { maxAgeSeconds: null, maxPerSubject: before });
     const channel = from.replaceAll(" ", "_");
     const subjects = [`cotal.s.chat.o.a.${channel}`, `cotal.s.chat.o.b.${channel}`];
-    for (const subject of subjects) for (let n = 0; n < 10; n += 1) await link.nc.request(subject, `${n}`, PATIENT);
+    for (const subject of subjects)
+      for (let n = 0; n < 10; n += 1) await link.nc.request(subject, `${n}`, LONG_TIMEOUT);
     const { lastSeq } = await streamState(link.nc, "CHAT_s");
     await setHistoryLimits(link.nc, "CHAT_s", { maxAgeSeconds: null, maxPerSubject: 3 });
     const left = await directPage(link.nc, "CHAT_s", { filter: `cotal.s.chat.*.*.${channel}`, batch: 100 });
@@ -105,14 +104,14 @@ describe("history limits", () => {
   test("W8.03: a change that was interrupted on its way reads as none", async () => {
     const { config } = await streamState(link.nc, "DM_s");
     const update = { ...config, max_age: 0, max_msgs_per_subject: Number.MAX_SAFE_INTEGER };
-    await link.nc.request("$JS.API.STREAM.UPDATE.DM_s", JSON.stringify(update), PATIENT);
+    await link.nc.request("$JS.API.STREAM.UPDATE.DM_s", JSON.stringify(update), LONG_TIMEOUT);
     expect(await historyLimits(link.nc, "DM_s")).toEqual(none);
   });
 
   test("W8.03: reads a limit that was set externally", async () => {
     const { config } = await streamState(link.nc, "DM_s");
     const update = { ...config, max_age: 123_456_789_000_000, max_msgs_per_subject: 1_000_000 };
-    await link.nc.request("$JS.API.STREAM.UPDATE.DM_s", JSON.stringify(update), PATIENT);
+    await link.nc.request("$JS.API.STREAM.UPDATE.DM_s", JSON.stringify(update), LONG_TIMEOUT);
     expect(await historyLimits(link.nc, "DM_s")).toEqual({ maxAgeSeconds: 123_456.789, maxPerSubject: 1_000_000 });
   });
 

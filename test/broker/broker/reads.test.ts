@@ -17,9 +17,7 @@ import { hasProvenance } from "../../../shared/protocol/base/headers.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { ownBroker } from "../../support/own-broker.ts";
 import { failure } from "../../support/refusal.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let broker: TestBroker;
 let link: Connection;
@@ -54,7 +52,7 @@ const open = (user: string): Promise<Connection> =>
   });
 
 async function post(subject: string, text: string): Promise<number> {
-  return (await link.nc.request(subject, text, PATIENT)).json<{ seq: number }>().seq;
+  return (await link.nc.request(subject, text, LONG_TIMEOUT)).json<{ seq: number }>().seq;
 }
 
 const text = (data: Uint8Array | undefined): string => new TextDecoder().decode(data);
@@ -92,7 +90,7 @@ describe("leader reads", () => {
     const sent = headers();
     sent.append("A", "1");
     sent.append("A", "2");
-    await link.nc.request("cotal.s.inst.a.b.c.d", "one", PATIENT);
+    await link.nc.request("cotal.s.inst.a.b.c.d", "one", LONG_TIMEOUT);
     await link.nc.request("cotal.s.inst.a.b.c.d", "two", { headers: sent, timeout: 20_000 });
     const last = await leaderLast(link.nc, "DM_s", "cotal.s.inst.a.b.c.d");
     expect(last).toMatchObject({ subject: "cotal.s.inst.a.b.c.d", seq: 2 });

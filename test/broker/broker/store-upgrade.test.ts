@@ -11,9 +11,7 @@ import { ActorListAnswer } from "../../../shared/protocol/api/auth-shapes.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
 import { startAuthService } from "../../support/auth-service.ts";
 import { startSpace } from "../../support/space.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const { bucket, dlv } = spaceNames("main");
 const LEDGER = bucketStream(bucket.auth);
@@ -29,12 +27,12 @@ async function rowsOf(nc: NatsConnection): Promise<[string, string][]> {
 async function asAnEarlierVersion(nc: NatsConnection, over: object = {}): Promise<[string, string][]> {
   const rows = await rowsOf(nc);
   const { config } = await streamState(nc, LEDGER);
-  await nc.request(jsApi.streamDelete(LEDGER), "", PATIENT);
+  await nc.request(jsApi.streamDelete(LEDGER), "", LONG_TIMEOUT);
   const before = { ...config, allow_msg_ttl: false, deny_delete: false, ...over };
-  const made = await nc.request(jsApi.streamCreate(LEDGER), JSON.stringify(before), PATIENT);
+  const made = await nc.request(jsApi.streamCreate(LEDGER), JSON.stringify(before), LONG_TIMEOUT);
   expect(made.json()).not.toHaveProperty("error");
   for (const [key, value] of rows) {
-    expect((await nc.request(kvKey(bucket.auth, key), value, PATIENT)).json()).toHaveProperty("seq");
+    expect((await nc.request(kvKey(bucket.auth, key), value, LONG_TIMEOUT)).json()).toHaveProperty("seq");
   }
   return rows;
 }
@@ -51,7 +49,7 @@ describe.concurrent("a space of an earlier version", () => {
     const rows = await asAnEarlierVersion(store);
     expect((await drift(store)).map(({ field }) => field).toSorted()).toEqual(["allow_msg_ttl", "deny_delete"]);
     const { config } = await streamState(store, dlv);
-    await store.request(jsApi.streamUpdate(dlv), JSON.stringify({ ...config, allow_direct: false }), PATIENT);
+    await store.request(jsApi.streamUpdate(dlv), JSON.stringify({ ...config, allow_direct: false }), LONG_TIMEOUT);
     expect(await drift(store)).toContainEqual(expect.objectContaining({ stream: dlv, field: "allow_direct" }));
     await space.provisioner.restart();
     expect(await drift(store)).toEqual([]);

@@ -8,9 +8,7 @@ import { failure } from "../../support/refusal.ts";
 import { type TestSession, take, texts } from "../../support/sessions.ts";
 import { backstopOf, copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let world: DeliveryWorld;
 let store: NatsConnection;
@@ -280,7 +278,8 @@ test("W4.11 W5.10 terminates invalid copies and delivers later ones", async () =
     parts: [{ kind: "text", text: "forged" }],
   });
   // Invalid JSON, a missing id, and a copy with no source post.
-  for (const bytes of ["", "{", JSON.stringify({ channel: "d8" }), whole]) await store.request(subject, bytes, PATIENT);
+  for (const bytes of ["", "{", JSON.stringify({ channel: "d8" }), whole])
+    await store.request(subject, bytes, LONG_TIMEOUT);
   await passed((await from.send("d8", "behind it")).seq);
   const second = await again(credential);
   await second.join("d8", { replay: false });
@@ -309,7 +308,7 @@ test("listing skips a malformed membership row", async () => {
   expect(await member.join("d9")).toMatchObject({ state: "joined durable" });
   const { principal, uid } = member.me;
   const key = `${principal.owner}.${principal.actor}.${uid}.${"f".repeat(64)}`;
-  expect((await store.request(`$KV.cotal_members_main.${key}`, "{", PATIENT)).json()).toHaveProperty("seq");
+  expect((await store.request(`$KV.cotal_members_main.${key}`, "{", LONG_TIMEOUT)).json()).toHaveProperty("seq");
   const { data } = await member.call("delivery", "durable-list", {});
   expect(data).toMatchObject({ memberships: [{ channel: "d9", state: "joined" }] });
   await member.close();

@@ -6,9 +6,7 @@ import { type TestSession, take } from "../../support/sessions.ts";
 import type { Minted } from "../../support/space.ts";
 import { copiesOf, markerOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let world: DeliveryWorld;
 let store: NatsConnection;
@@ -90,7 +88,8 @@ describe("W8.14 eviction notices", () => {
     await stamped(member, "e3", "none");
     // Remove the copies written before the change.
     for (const { limit: stamp, seq } of await copiesOf(store, member.view)) {
-      if (stamp !== "none") await store.request("$JS.API.STREAM.MSG.DELETE.DLV_main", JSON.stringify({ seq }), PATIENT);
+      if (stamp !== "none")
+        await store.request("$JS.API.STREAM.MSG.DELETE.DLV_main", JSON.stringify({ seq }), LONG_TIMEOUT);
     }
     await post("e3", 1100);
     expect((await copiesOf(store, member.view)).length).toBeGreaterThan(1100);

@@ -14,9 +14,7 @@ import { delayed, holdAnswers } from "../../support/held-answers.ts";
 import { failure } from "../../support/refusal.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let rig: FanoutRig;
 beforeAll(async () => {
@@ -162,7 +160,7 @@ describe("W8.11 fencing by marker", () => {
       await joined(running, who, "poison");
       const subject = spaceSubjects("main").chat(principal(OWNER, "poster"), "poison");
       for (const bytes of ["", "{", "[]", JSON.stringify({ id: 7 }), "\u0000"])
-        await rig.nc.request(subject, bytes, PATIENT);
+        await rig.nc.request(subject, bytes, LONG_TIMEOUT);
       await rig.passed(await rig.post("poison", "good"));
       expect(running.events.filter(({ type }) => type === "unreadable")).toHaveLength(5);
     });

@@ -8,9 +8,7 @@ import { failure } from "../../support/refusal.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { copiesOf, markerOf, rowsOf } from "../../support/stored-copies.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let world: DeliveryWorld;
 let space: TestSpace;
@@ -42,7 +40,7 @@ async function post(who: Minted, channel: string, words: string, more: object = 
   const answer = await nc.request(
     spaceSubjects("main").chat(who.view.principal, channel),
     JSON.stringify(body),
-    PATIENT,
+    LONG_TIMEOUT,
   );
   return (answer.json() as { seq: number }).seq;
 }

@@ -14,9 +14,7 @@ import type { HistoryAnswer } from "../../../shared/protocol/api/reads-shapes.ts
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 type History = z.infer<typeof HistoryAnswer>;
 
@@ -59,7 +57,7 @@ describe("presence", () => {
   test("a deeply nested record hides only its writer", async () => {
     const pid = space.delivery?.pid();
     const deep = `${"[".repeat(20_000)}${"]".repeat(20_000)}`;
-    await nc.request(kvKey(names.bucket.presence, dotForm(mallory.view.principal)), deep, PATIENT);
+    await nc.request(kvKey(names.bucket.presence, dotForm(mallory.view.principal)), deep, LONG_TIMEOUT);
     const { records } = (await space.call("roster", {}, { as: mallory })) as { records: unknown[] };
     expect(records).toContainEqual({ key: dotForm(mallory.view.principal), value: null });
     await space.call("channels", {});
@@ -73,7 +71,7 @@ describe("presence", () => {
       dotForm({ ...mallory.view.principal, actor: `big_${index}` }),
     );
     const growing = JSON.stringify("x").replace('"x"', `[${Array.from({ length: 12_000 }, () => "1e20").join(",")}]`);
-    for (const key of keys) await store.request(kvKey(names.bucket.presence, key), growing, PATIENT);
+    for (const key of keys) await store.request(kvKey(names.bucket.presence, key), growing, LONG_TIMEOUT);
     const seen: string[] = [];
     let cursor: number | undefined;
     do {
@@ -119,7 +117,7 @@ describe("history", () => {
     for (let index = 0; index < 900; index += 1) post("attic", index, LONG);
     for (let index = 0; index < 8000; index += 1) post(`noise-${index % 10}`, index);
     post("attic", 900);
-    await nc.request(subjects.chat(mallory.view.principal, "noise-0"), "{}", PATIENT);
+    await nc.request(subjects.chat(mallory.view.principal, "noise-0"), "{}", LONG_TIMEOUT);
   });
 
   test("reading a formerly busy channel's last posts does not scan all of it", async () => {
@@ -150,7 +148,7 @@ describe("history", () => {
   test("reads only as many direct messages as fit the page", async () => {
     const inbox = subjects.inst(mallory.view.principal, mallory.view.principal);
     for (let index = 0; index < 200; index += 1) {
-      await nc.request(inbox, JSON.stringify({ index, text: LONG }), PATIENT);
+      await nc.request(inbox, JSON.stringify({ index, text: LONG }), LONG_TIMEOUT);
     }
     const { answer, bytes } = await counted((mediator) => dmHistory(mediator, { limit: 500 }));
     expect(answer.nextSeq).toBeGreaterThan(1);

@@ -15,9 +15,7 @@ import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
 import { stopProcess } from "../../support/stopped.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const POSTS = 60;
 const PAGE = 7;
@@ -45,7 +43,11 @@ beforeAll(async () => {
     random: randomBytes,
   });
   for (let index = 0; index < POSTS; index += 1) {
-    await nc.request(`cotal.main.chat.${principal.owner}.${principal.actor}.news`, JSON.stringify({ index }), PATIENT);
+    await nc.request(
+      `cotal.main.chat.${principal.owner}.${principal.actor}.news`,
+      JSON.stringify({ index }),
+      LONG_TIMEOUT,
+    );
   }
   await daemons[1].ready();
 }, 60_000);

@@ -14,9 +14,7 @@ import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 /** A KV delete marker. */
 const deleted = headers();
@@ -40,7 +38,7 @@ beforeAll(async () => {
   for (let index = 0; index < POSTS; index += 1) {
     nc.publish(subjects.chat(writer.view.principal, index % 3 === 0 ? "news" : "noise"), JSON.stringify({ index }));
   }
-  await nc.request(subjects.chat(writer.view.principal, "last"), "{}", PATIENT);
+  await nc.request(subjects.chat(writer.view.principal, "last"), "{}", LONG_TIMEOUT);
 });
 afterAll(() => space.stop());
 
@@ -67,7 +65,7 @@ describe("history", () => {
     expect(indexes(await ask({ channel: "news", last: 5 }))).toEqual(NEWS.slice(-5));
     nc.publish(subjects.chat(writer.view.principal, "team.rare"), JSON.stringify({ index: -1 }));
     for (let index = 0; index < 900; index += 1) nc.publish(subjects.chat(writer.view.principal, "noise"), "{}");
-    await nc.request(subjects.chat(writer.view.principal, "noise"), "{}", PATIENT);
+    await nc.request(subjects.chat(writer.view.principal, "noise"), "{}", LONG_TIMEOUT);
     expect(indexes(await ask({ channel: "team.rare", last: 5 }))).toEqual([-1]);
   });
 
@@ -129,7 +127,7 @@ describe("history", () => {
   test("a page is bounded in bytes and says where the next begins", async () => {
     const big = "x".repeat(60_000);
     for (let index = 0; index < 12; index += 1) {
-      await nc.request(subjects.chat(writer.view.principal, "team.big"), JSON.stringify({ index, big }), PATIENT);
+      await nc.request(subjects.chat(writer.view.principal, "team.big"), JSON.stringify({ index, big }), LONG_TIMEOUT);
     }
     const read: number[] = [];
     let pages = 0;
@@ -149,9 +147,9 @@ describe("history", () => {
 
   test("counts non-text payloads and returns the other messages", async () => {
     const to = subjects.chat(writer.view.principal, "team.bytes");
-    await nc.request(to, JSON.stringify({ index: 1 }), PATIENT);
-    await nc.request(to, new Uint8Array([0xff, 0xfe, 0x00]), PATIENT);
-    await nc.request(to, JSON.stringify({ index: 2 }), PATIENT);
+    await nc.request(to, JSON.stringify({ index: 1 }), LONG_TIMEOUT);
+    await nc.request(to, new Uint8Array([0xff, 0xfe, 0x00]), LONG_TIMEOUT);
+    await nc.request(to, JSON.stringify({ index: 2 }), LONG_TIMEOUT);
     const page = await ask({ channel: "team.bytes", limit: 10 });
     expect(indexes(page)).toEqual([1, 2]);
     expect(page.unreadable).toBe(1);
@@ -170,13 +168,13 @@ describe("history", () => {
   test("an actor reads its own direct messages once each, and none from before it existed", async () => {
     const other = writer.view.principal;
     const self = { ...other, actor: "newcomer" };
-    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 0 }), PATIENT);
+    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 0 }), LONG_TIMEOUT);
     const as = await space.mint({ actor: self.actor });
     const own = await space.connect(as);
-    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 1 }), PATIENT);
-    await own.request(subjects.inst(self, self), JSON.stringify({ index: 2 }), PATIENT);
-    await nc.request(subjects.inst(reader.view.principal, other), JSON.stringify({ index: 3 }), PATIENT);
-    await own.request(subjects.inst(other, self), JSON.stringify({ index: 4 }), PATIENT);
+    await nc.request(subjects.inst(self, other), JSON.stringify({ index: 1 }), LONG_TIMEOUT);
+    await own.request(subjects.inst(self, self), JSON.stringify({ index: 2 }), LONG_TIMEOUT);
+    await nc.request(subjects.inst(reader.view.principal, other), JSON.stringify({ index: 3 }), LONG_TIMEOUT);
+    await own.request(subjects.inst(other, self), JSON.stringify({ index: 4 }), LONG_TIMEOUT);
     const first = (await space.call("own-dms", { fromSeq: 1, limit: 2 }, { as })) as History;
     const second = (await space.call("own-dms", { fromSeq: first.nextSeq }, { as })) as History;
     expect([indexes(first), indexes(second), second.nextSeq]).toEqual([[1, 2], [4], undefined]);
@@ -184,7 +182,7 @@ describe("history", () => {
 
   test("W9.08: only an admin can read the space's direct messages", async () => {
     const inbox = subjects.inst(reader.view.principal, writer.view.principal);
-    await nc.request(inbox, JSON.stringify({ index: 77 }), PATIENT);
+    await nc.request(inbox, JSON.stringify({ index: 77 }), LONG_TIMEOUT);
     const admin = await space.mint({ actor: "admin", profile: "admin" });
     const page = (await space.call("dm-history", {}, { as: admin })) as History;
     expect(page.messages.map(({ subject }) => subject)).toContain(inbox);
@@ -220,7 +218,7 @@ describe("the channel registry", () => {
 
   test("W7.08: the join watermark is the last sequence, and only for a readable pattern", async () => {
     const { frontier } = (await space.call("frontier", { channel: "team.>" }, { as: reader })) as { frontier: number };
-    const ack = (await nc.request(subjects.chat(writer.view.principal, "team.next"), "{}", PATIENT)).json<{
+    const ack = (await nc.request(subjects.chat(writer.view.principal, "team.next"), "{}", LONG_TIMEOUT)).json<{
       seq: number;
     }>();
     expect(frontier).toBe(ack.seq - 1);
@@ -250,8 +248,9 @@ describe("records", () => {
   test("PD.07 pages member-readable records with revisions, and bounds snapshots", async () => {
     const store = await space.store();
     const put = async (key: string, value: unknown): Promise<number> =>
-      (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value), PATIENT)).json<{ seq: number }>()
-        .seq;
+      (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value), LONG_TIMEOUT)).json<{
+        seq: number;
+      }>().seq;
     const revisions = new Map<string, number>();
     for (let index = 0; index < 700; index += 1) {
       const key = `${OWN}${String(index)
@@ -336,7 +335,7 @@ describe("presence", () => {
       ({ cursor } = page);
     } while (cursor !== undefined);
     expect(keys.size).toBe(1500);
-    const consumers = (await store.request(jsApi.consumerNames(bucketStream(bucket)), "", PATIENT)).json<{
+    const consumers = (await store.request(jsApi.consumerNames(bucketStream(bucket)), "", LONG_TIMEOUT)).json<{
       total: number;
     }>();
     expect(consumers.total).toBe(0);

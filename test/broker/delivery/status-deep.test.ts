@@ -7,9 +7,7 @@ import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
 import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
 import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout-rig.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let rig: FanoutRig;
 beforeAll(async () => {
@@ -28,7 +26,7 @@ test("finds exactly the family members of a deep channel in a few requests", asy
   for (const [n, pattern] of patterns.entries()) {
     const key = ledgerKey.member(who, uids[n] ?? "", pattern);
     const row = { v: 1, pattern, state: "joined", join: 0 };
-    await rig.nc.request(kvKey(members, key), JSON.stringify(row), PATIENT);
+    await rig.nc.request(kvKey(members, key), JSON.stringify(row), LONG_TIMEOUT);
   }
   const cost = async (channel: string) => {
     const before = rig.nc.stats().outMsgs;

@@ -5,9 +5,7 @@ import { type WakeSignal, createWakeSignal } from "../../../services/delivery/fa
 import { Header } from "../../../shared/protocol/base/headers.ts";
 import { type FanoutRig, startFanoutRig } from "../../support/fanout-rig.ts";
 import { until } from "../../support/until.ts";
-
-/** nats.js gives a request one second by default, which a busy machine can exceed. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 /** Long enough that only a signal ends the wait. */
 const FOR_EVER = 600_000;
@@ -61,7 +59,7 @@ test("a post, a read list change and shutdown wake all waiters", async () => {
 test("polling finds a post whose signal was lost or early", async () => {
   await deaf(async (nc, bells) => {
     const woken = allWoken(bells);
-    await nc.request(rig.posterSubject("wake"), "unheard", PATIENT);
+    await nc.request(rig.posterSubject("wake"), "unheard", LONG_TIMEOUT);
     expect(await woken).toHaveLength(GROUPS + 1);
   });
 });

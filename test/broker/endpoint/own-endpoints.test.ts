@@ -28,9 +28,7 @@ import type { Credential } from "../../../shared/trust/creds.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
 import { unlimitedBuckets } from "../../support/unpaced.ts";
-
-/** A request's default timeout of one second is too short for a busy machine. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const names = spaceNames("main");
 const contract = builtinContract(EndpointName.Provisioner);
@@ -198,7 +196,7 @@ describe("artifacts", () => {
     const subject = epcOf(one?.digest ?? "");
     const before = await leaderLast(store, names.epc, subject);
     for (const bytes of ['{"other":1}', one?.text ?? "", ""]) {
-      const answer = (await store.request(subject, bytes, PATIENT)).json<{ error?: { err_code: number } }>();
+      const answer = (await store.request(subject, bytes, LONG_TIMEOUT)).json<{ error?: { err_code: number } }>();
       expect(answer.error?.err_code).toBe(10_077);
     }
     const removal = [
@@ -206,7 +204,7 @@ describe("artifacts", () => {
       [jsApi.streamPurge(names.epc), { filter: subject }],
     ] as const;
     for (const [api, body] of removal) {
-      const answer = (await store.request(api, JSON.stringify(body), PATIENT)).json<{ error?: object }>();
+      const answer = (await store.request(api, JSON.stringify(body), LONG_TIMEOUT)).json<{ error?: object }>();
       expect(answer.error).toBeDefined();
     }
     expect(await leaderLast(store, names.epc, subject)).toEqual(before);
@@ -219,7 +217,7 @@ describe("artifacts", () => {
     expect(await publishArtifacts(context, [fresh])).toBe(1);
     expect(await publishArtifacts(context, [fresh, fresh])).toBe(0);
     const taken = artifactOf({ made: "for this test", n: 2 });
-    await store.request(epcOf(taken.digest), '{"forged":true}', PATIENT);
+    await store.request(epcOf(taken.digest), '{"forged":true}', LONG_TIMEOUT);
     expect(await failure(publishArtifacts(context, [fresh, taken]))).toMatchObject({
       code: "contract-mismatch",
       outcome: "not-executed",
@@ -242,9 +240,9 @@ describe("artifacts", () => {
 
   test("a reader detects a tampered artifact and can still read the others", async () => {
     const forged = artifactOf({ made: "to be forged" });
-    await store.request(epcOf(forged.digest), '{"made":"by somebody else"}', PATIENT);
+    await store.request(epcOf(forged.digest), '{"made":"by somebody else"}', LONG_TIMEOUT);
     const broken = artifactOf({ made: "to be broken" });
-    await store.request(epcOf(broken.digest), new Uint8Array([0xff, 0xfe, 0x7b]), PATIENT);
+    await store.request(epcOf(broken.digest), new Uint8Array([0xff, 0xfe, 0x7b]), LONG_TIMEOUT);
     const good = contract.artifacts[0]?.digest ?? "";
     const digests = [forged.digest, broken.digest, good, `sha256:${"0".repeat(64)}`];
     const answer = ArtifactsAnswer.parse(await space.call("artifacts", { digests }, { as: alice }));
@@ -311,7 +309,7 @@ describe("the service record", () => {
     // As an older version of it would have left it.
     const spec = RegistrationSpec.parse((await record(key))?.value);
     const old = JSON.stringify({ ...spec, clusterDigests: [`sha256:${"a".repeat(64)}`] });
-    await store.request(kvKey(names.bucket.records, key), old, PATIENT);
+    await store.request(kvKey(names.bucket.records, key), old, LONG_TIMEOUT);
     // A clean stop releases the instance. After a kill it stays leased until that expires.
     await space.provisioner.kill("SIGTERM");
     await space.provisioner.restart();
@@ -324,7 +322,7 @@ describe("the service record", () => {
   test("listing is paged and skips invalid or deleted rows", async () => {
     const context = contextOver();
     const put = (key: string, value: unknown) =>
-      store.request(kvKey(names.bucket.records, key), JSON.stringify(value), PATIENT);
+      store.request(kvKey(names.bucket.records, key), JSON.stringify(value), LONG_TIMEOUT);
     const spec = { owner: "u_x", clusterDigests: [], protocol: { v: 2 } };
     const uids = Array.from({ length: 450 }, () => generateLifecycleUid(randomBytes));
     await put(`svc.com_acme_odd.${uids[0]}.spec`, { endpoint: "not a name" });

@@ -8,9 +8,7 @@ import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts
 import { createProber, tap } from "../../support/probe.ts";
 import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
-
-/** A request's default timeout of one second is too short for a busy machine. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const INBOX = "_INBOX.>";
 const create = (filter: string) => `$JS.API.CONSUMER.CREATE.CHAT.reader.${filter}`;
@@ -119,7 +117,7 @@ describe("publish entries", () => {
     const prober = createProber(nc);
     nc.subscribe("ask", { callback: (_, message) => void message.respond("yes") });
     await nc.flush();
-    expect((await root.request("ask", "", PATIENT)).string()).toBe("yes");
+    expect((await root.request("ask", "", LONG_TIMEOUT)).string()).toBe("yes");
     expect(await prober.isRefused({ op: "pub", subject: "anything" })).toBe(true);
   });
 
@@ -149,7 +147,7 @@ describe("consumer creates", () => {
     const answer = await nc.request(
       create("chat.team.>"),
       JSON.stringify(body({ filter_subject: "chat.team.>" })),
-      PATIENT,
+      LONG_TIMEOUT,
     );
     const answered = answer.json<{ num_pending?: number }>();
     await api(root, "CONSUMER.DELETE.CHAT.reader");
@@ -165,7 +163,7 @@ describe("consumer creates", () => {
       inactive_threshold: 0,
     };
     const heard = await tap(root, "somebody.else");
-    const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(config)), PATIENT);
+    const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(config)), LONG_TIMEOUT);
     expect(answer.json<{ error?: object }>().error).toBeUndefined();
     await nc.close();
     await put(root, "chat.team.a", "after its maker left");
@@ -184,7 +182,7 @@ describe("consumer creates", () => {
     ];
     const codes: unknown[] = [];
     for (const filter of tampered) {
-      const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(filter)), PATIENT);
+      const answer = await nc.request(create("chat.team.a"), JSON.stringify(body(filter)), LONG_TIMEOUT);
       codes.push(answer.json<{ error?: { err_code: number } }>().error?.err_code);
     }
     // The filter of the subject and the one of the body differ (10131), or there are several (10137).

@@ -25,9 +25,7 @@ import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { unlimitedBuckets } from "../../support/unpaced.ts";
 import { join } from "node:path";
-
-/** A request's default timeout of one second is too short for a busy machine. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let space: TestSpace;
 beforeAll(async () => {
@@ -39,7 +37,7 @@ const names = spaceNames("main");
 
 async function consumer(stream: string, name: string): Promise<Record<string, unknown> | undefined> {
   const store = await space.store();
-  const answer = (await store.request(jsApi.consumerInfo(stream, name), "", PATIENT)).json<{
+  const answer = (await store.request(jsApi.consumerInfo(stream, name), "", LONG_TIMEOUT)).json<{
     config?: Record<string, unknown>;
   }>();
   return answer.config;
@@ -71,7 +69,7 @@ describe("a mint", () => {
     const nc = await space.connect(sender);
     const target = { owner: sender.view.principal.owner, actor: "later" };
     const subject = spaceSubjects("main").inst(target, sender.view.principal);
-    const stored = (await nc.request(subject, "{}", PATIENT)).json<{ seq: number }>();
+    const stored = (await nc.request(subject, "{}", LONG_TIMEOUT)).json<{ seq: number }>();
     const { view } = await space.mint({ actor: "later" });
     expect(await consumer(names.dm, dmDurable(view.principal, view.uid))).toMatchObject({
       deliver_policy: "by_start_sequence",
@@ -241,19 +239,19 @@ describe("a crash at any write", () => {
     const nc = await space.connect(sender);
     const first = await space.mint({ actor: "phoenix" });
     const subject = spaceSubjects("main").inst(first.view.principal, sender.view.principal);
-    await nc.request(subject, "{}", PATIENT);
+    await nc.request(subject, "{}", LONG_TIMEOUT);
     const { owner } = first.view.principal;
     const { uid, opId } = (await space.call("deprovision", { owner, actor: "phoenix" })) as {
       uid: string;
       opId: string;
     };
     await space.call("deprovision-complete", { owner, actor: "phoenix", uid, opId });
-    await nc.request(subject, "{}", PATIENT);
+    await nc.request(subject, "{}", LONG_TIMEOUT);
     const second = await space.mint({ actor: "phoenix" });
     expect(second.view.uid).not.toBe(first.view.uid);
     const info = await (
       await space.store()
-    ).request(jsApi.consumerInfo(names.dm, dmDurable(second.view.principal, second.view.uid)), "", PATIENT);
+    ).request(jsApi.consumerInfo(names.dm, dmDurable(second.view.principal, second.view.uid)), "", LONG_TIMEOUT);
     expect(info.json<{ num_pending: number }>().num_pending).toBe(0);
   });
 

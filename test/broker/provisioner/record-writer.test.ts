@@ -29,9 +29,7 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { raw } from "../../support/raw-publish.ts";
 import { connectToBroker } from "../../support/serve-rig.ts";
 import { until } from "../../support/until.ts";
-
-/** A request's default timeout of one second is too short for a busy machine. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const ENDPOINT = "com.example.echo";
 let broker: TestBroker;
@@ -97,7 +95,7 @@ async function place(): Promise<Place> {
     say: async (instanceId, epoch, body) => {
       const subject = statusSubject(space, { endpoint: ENDPOINT, instanceId, epoch });
       const text = typeof body === "string" ? body : JSON.stringify(body);
-      return (await store.request(subject, text, PATIENT)).json<{ seq: number }>().seq;
+      return (await store.request(subject, text, LONG_TIMEOUT)).json<{ seq: number }>().seq;
     },
   };
 }
@@ -114,7 +112,7 @@ describe("the consumer", () => {
     const id = await at.register(1);
     await at.say(id, 1, ready);
     await saw(events, 1);
-    const list = await link.nc.request(jsApi.consumerList(at.names.epr), "{}", PATIENT);
+    const list = await link.nc.request(jsApi.consumerList(at.names.epr), "{}", LONG_TIMEOUT);
     const { consumers } = list.json<{ consumers: { config: Record<string, unknown> }[] }>();
     expect(consumers).toHaveLength(1);
     expect(consumers[0]?.config).toMatchObject({
@@ -160,7 +158,7 @@ describe("status reports", () => {
     const { events } = at.write();
     const id = await at.register(3);
     const spec = kvKey(at.names.bucket.records, `svc.com_example_echo.${id}.spec`);
-    const written = (await link.nc.request(spec, "{}", PATIENT)).json<{ seq: number }>().seq;
+    const written = (await link.nc.request(spec, "{}", LONG_TIMEOUT)).json<{ seq: number }>().seq;
     const seq = await at.say(id, 3, {
       ...ready,
       observedSpecRevision: written,
@@ -233,7 +231,7 @@ describe("invalid input", () => {
       JSON.stringify({ ...ready, observedSpecRevision: 1e300 }),
       new Uint8Array([0xff, 0xfe, 0x7b, 0x7d]),
     ];
-    for (const body of junk) await link.nc.request(own, body, PATIENT);
+    for (const body of junk) await link.nc.request(own, body, LONG_TIMEOUT);
     const copied = headers();
     copied.set("nats-stream", "");
     await link.nc.request(own, JSON.stringify(ready), { headers: copied, timeout: 5000 });
@@ -245,7 +243,8 @@ describe("invalid input", () => {
       `com_example_echo.${id}.01`,
       `com_example_echo.${id}.-1`,
     ];
-    for (const middle of strange) await link.nc.request(`${lead}.${middle}.svc.status`, JSON.stringify(ready), PATIENT);
+    for (const middle of strange)
+      await link.nc.request(`${lead}.${middle}.svc.status`, JSON.stringify(ready), LONG_TIMEOUT);
     const { events } = at.write();
     await at.say(id, 1, ready);
     const count = junk.length + 1 + strange.length;
@@ -261,7 +260,7 @@ describe("invalid input", () => {
     const { events } = at.write();
     const lead = `cotal.${at.space}.epr.com_example_echo.${id}.1`;
     for (const tail of ["goal.status", "svc.spec", "svc.status.more", "cp.x", "svc"]) {
-      await link.nc.request(`${lead}.${tail}`, JSON.stringify({ ...ready, state: tail }), PATIENT);
+      await link.nc.request(`${lead}.${tail}`, JSON.stringify({ ...ready, state: tail }), LONG_TIMEOUT);
     }
     await at.say(id, 1, ready);
     await saw(events, 1);
@@ -288,7 +287,7 @@ describe("invalid input", () => {
     const at = await place();
     const [broken, fine] = [await at.register(1), await at.register(1)];
     const key = kvKey(at.names.bucket.records, `svc.com_example_echo.${broken}.status`);
-    await link.nc.request(key, '{"of":"a newer version"}', PATIENT);
+    await link.nc.request(key, '{"of":"a newer version"}', LONG_TIMEOUT);
     const { events } = at.write();
     await at.say(broken, 1, ready);
     await at.say(fine, 1, ready);
@@ -328,7 +327,7 @@ describe("crashes, and several writers", () => {
       const { epr } = at.names;
       const info = jsApi.consumerInfo(epr, recordWriterDurable(at.space, "svc"));
       await until("it has the first in hand", async () => {
-        const answer = (await link.nc.request(info, "", PATIENT)).json<{ num_ack_pending?: number }>();
+        const answer = (await link.nc.request(info, "", LONG_TIMEOUT)).json<{ num_ack_pending?: number }>();
         return answer.num_ack_pending === 1;
       });
       await until("it stands where it dies", async () => (await at.status(id))?.state === meanwhile);
@@ -423,7 +422,7 @@ describe("crashes, and several writers", () => {
       onRecordFault: () => undefined,
     });
     const subject = statusSubject(space, { endpoint: ENDPOINT, instanceId: id, epoch: 1 });
-    await nc.request(subject, JSON.stringify({ ...ready, state: "one" }), PATIENT);
+    await nc.request(subject, JSON.stringify({ ...ready, state: "one" }), LONG_TIMEOUT);
     await until("the first is written", () => events.some(({ result }) => result === "written"));
     await own.kill();
     await own.restart();
@@ -477,7 +476,7 @@ describe("crashes, and several writers", () => {
     const { epr } = at.names;
     const info = jsApi.consumerInfo(epr, recordWriterDurable(at.space, "svc"));
     await until("one is in hand", async () => {
-      const answer = (await link.nc.request(info, "", PATIENT)).json<{ num_ack_pending?: number }>();
+      const answer = (await link.nc.request(info, "", LONG_TIMEOUT)).json<{ num_ack_pending?: number }>();
       return answer.num_ack_pending === 1;
     });
     const stopped = first.writer.stop();

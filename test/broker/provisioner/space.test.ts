@@ -10,9 +10,7 @@ import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/protocol/chat/channel-c
 import { SpaceSettings } from "../../../shared/protocol/chat/space-settings.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
-
-/** A request's default timeout of one second is too short for a busy machine. */
-const PATIENT = { timeout: 20_000 };
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let space: TestSpace;
 beforeAll(async () => {
@@ -126,7 +124,8 @@ describe("limits of the accounts", () => {
       const agent = await small.mint({ actor: "filler", publish: ["general"] });
       const nc = await small.connect(agent);
       const subject = spaceSubjects("main").chat(agent.view.principal, "general");
-      const fill = async (): Promise<unknown> => (await nc.request(subject, new Uint8Array(200_000), PATIENT)).json();
+      const fill = async (): Promise<unknown> =>
+        (await nc.request(subject, new Uint8Array(200_000), LONG_TIMEOUT)).json();
       expect(await fill()).toMatchObject({ stream: "CHAT_main" });
       await small.trust("space", "--space", "main", "--server", small.url, "--disk-bytes", "1000000");
       await small.trust("space", "--space", "main", "--server", small.url);
@@ -171,12 +170,12 @@ describe("faults", () => {
     const changed = await store.request(
       jsApi.streamUpdate(dm),
       JSON.stringify({ ...config, allow_direct: true }),
-      PATIENT,
+      LONG_TIMEOUT,
     );
     expect(changed.json()).toMatchObject({ config: { allow_direct: true } });
     const { findings } = (await space.call("check", {})) as { findings: { message: string; next: string }[] };
     expect(findings).toEqual([expect.objectContaining({ message: `${dm}: allow_direct is true, expected false` })]);
-    await store.request(jsApi.streamUpdate(dm), JSON.stringify({ ...config, allow_direct: false }), PATIENT);
+    await store.request(jsApi.streamUpdate(dm), JSON.stringify({ ...config, allow_direct: false }), LONG_TIMEOUT);
   });
 });
 
