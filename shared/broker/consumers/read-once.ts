@@ -16,8 +16,8 @@ export type ReadOnce = {
   readonly onMessage: (message: Msg, ack: AckInfo) => Next;
   /** The next step after each expected status code. Other codes fail the read. */
   readonly statuses: Readonly<Record<number, Next>>;
-  /** The read fails if this rejects. */
-  readonly aborted?: Promise<never>;
+  /** Fails the read with the signal's reason. */
+  readonly signal?: AbortSignal;
 };
 
 const NO_RESPONDERS = 503;
@@ -25,16 +25,20 @@ const RETRY_MS = 20;
 
 export function readOnce(nc: NatsConnection, options: ReadOnce): Promise<void> {
   return new Promise((resolve, reject) => {
+    const { signal } = options;
+    signal?.throwIfAborted();
     const inbox = newInbox(nc);
     let count = 0;
     let retry: NodeJS.Timeout | undefined;
     const end = (error?: unknown): void => {
       clearTimeout(stalled);
       clearTimeout(retry);
+      signal?.removeEventListener("abort", onAbort);
       subscription.unsubscribe();
       if (error === undefined) resolve();
       else reject(toCotalError(error));
     };
+    const onAbort = (): void => end(signal?.reason);
     const fail = (why: string): void =>
       end(notExecuted(ErrorCode.Unavailable, `${options.operation}: ${why}`, "try again"));
     const pull = (): void => {
@@ -75,7 +79,7 @@ export function readOnce(nc: NatsConnection, options: ReadOnce): Promise<void> {
       },
     });
     const stalled = setTimeout(() => fail("the broker stopped responding"), API_TIMEOUT_MS);
-    options.aborted?.catch(end);
+    signal?.addEventListener("abort", onAbort);
     pull();
   });
 }

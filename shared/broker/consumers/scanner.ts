@@ -14,8 +14,9 @@
  * write.
  */
 import type { Msg, MsgHdrs } from "@nats-io/transport-node";
+import { unlessAborted } from "../../async/wait.ts";
 import { type AckInfo, jsApi } from "../../protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../protocol/base/errors.ts";
 import { apiRequest } from "../api.ts";
 import type { Connection } from "../connection/connection.ts";
 import { ApiCode, apiNumber } from "../errors.ts";
@@ -49,13 +50,17 @@ export function createScanner(
 ): Scanner {
   const operation = `scan ${stream}`;
   let previousScan: Promise<unknown> = Promise.resolve();
-  const connectionLost = closed.then(() => {
-    throw new CotalError(ErrorCode.Unavailable, `${operation}: the scanner's connection is closed`, {
-      outcome: Outcome.NotExecuted,
-      next: "try again once the authority plane is reacquired",
-    });
-  });
-  connectionLost.catch(() => undefined);
+  const connectionLost = new AbortController();
+  const { signal } = connectionLost;
+  void closed.then(() =>
+    connectionLost.abort(
+      notExecuted(
+        ErrorCode.Unavailable,
+        `${operation}: the scanner's connection is closed`,
+        "try again once the authority plane is reacquired",
+      ),
+    ),
+  );
 
   const remove = async (): Promise<void> => {
     try {
@@ -90,7 +95,7 @@ export function createScanner(
         return ack.consumerSequence % BATCH_SIZE === 0 ? "pull" : "wait";
       },
       statuses: { [NO_MESSAGES]: "done" },
-      aborted: connectionLost,
+      signal,
     });
 
   const run = async (filters: readonly [string, string], onEntry: (entry: ScannedEntry) => void): Promise<void> => {
@@ -106,7 +111,10 @@ export function createScanner(
 
   return {
     scan: (filters, onEntry) => {
-      const result = previousScan.then(() => Promise.race([run(filters, onEntry), connectionLost]));
+      const result = previousScan.then(async () => {
+        await unlessAborted(run(filters, onEntry), signal);
+        signal.throwIfAborted();
+      });
       previousScan = result.catch(() => undefined);
       return result;
     },

@@ -20,6 +20,7 @@ import { eventually } from "../../support/cli.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";
 import { type OpenPlane, openPlane, beginPlane } from "../../support/open-plane.ts";
 import { EVERYTHING, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";
+import { collectGarbage } from "../../support/process-usage.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { jetstreamManager } from "@nats-io/jetstream";
@@ -72,6 +73,14 @@ async function consumers() {
 }
 
 describe("one scan", () => {
+  test("its rows can be garbage-collected while the connection stays open", async () => {
+    const { connection, scanner } = await opened();
+    const rows = new WeakRef(await scanOver(scanner)(await family(3), (key) => key));
+    expect(rows.deref()).toHaveLength(3);
+    await expect.poll(() => (collectGarbage(), rows.deref())).toBeUndefined();
+    await connection.close();
+  });
+
   test("PD.13 the next scan completes and removes a crashed scan's consumer", async () => {
     const asked = await family(1200);
     const first = await opened();
