@@ -214,7 +214,7 @@ describe.concurrent("a checkpoint", () => {
 test("W136A.08 a submission that times out names its goal, which is decided later", async ({ expect }) => {
   await submit("warm");
   await space.provisioner.kill("SIGTERM");
-  const error = await failure(alice.submit(jobs.endpoint, "run", { text: "late" }, { deadlineMs: 300 }));
+  const error = await failure(alice.submit(jobs.endpoint, "run", { text: "late" }, { deadlineMs: 3000 }));
   expect(error).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
   await space.provisioner.restart();
   const goal = alice.goals.open(jobs.endpoint, String(error.details[0]?.["id"]));

@@ -76,8 +76,8 @@ describe("one scan", () => {
   test("its rows can be garbage-collected while the connection stays open", async () => {
     const { connection, scanner } = await opened();
     const rows = new WeakRef(await scanOver(scanner)(await family(3), (key) => key));
-    expect(rows.deref()).toHaveLength(3);
-    await expect.poll(() => (collectGarbage(), rows.deref())).toBeUndefined();
+    expect(rows.deref()?.length).toBe(3);
+    await expect.poll(() => (collectGarbage(), rows.deref()?.length)).toBeUndefined();
     await connection.close();
   });
 

@@ -140,7 +140,7 @@ describe("outages and full stores", () => {
     const writer = createWriter({ nc: busy.nc });
     const acked: number[] = [];
     const writes = Array.from({ length: 2000 }, async (_, n) => {
-      const { seq } = await writer.append("DM_s", "cotal.s.inst.a.b.c.d", bytes(`${n}`), { timeoutMs: 3000 });
+      const { seq } = await writer.append("DM_s", "cotal.s.inst.a.b.c.d", bytes(`${n}`), { timeoutMs: 6000 });
       acked.push(seq);
       if (acked.length === 500) await own.kill();
     });

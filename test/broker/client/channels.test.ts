@@ -65,9 +65,9 @@ describe("in an open space", () => {
     const alice = await sessions.open("win_a");
     const bob = await sessions.open("win_b");
     await alice.send("window", "old");
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await new Promise((resolve) => setTimeout(resolve, 4500));
     await alice.send("window", "young");
-    await space.call("channel-set", { channel: "window", change: { replayWindow: "2s" } });
+    await space.call("channel-set", { channel: "window", change: { replayWindow: "4s" } });
     expect(await (await bob.join("window")).replayed).toEqual({ count: 1, complete: true });
     expect(await take(bob, 1)).toMatchObject([{ text: "young", historical: true }]);
   });

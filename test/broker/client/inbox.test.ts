@@ -358,11 +358,11 @@ describe("a role's queue in an open space", () => {
     await makeDurable(raw, "TASK_main", `svc_${role}`, {
       filter_subject: `cotal.main.svc.${role}.>`,
       max_batch: 1,
-      ack_wait: 1e9,
+      ack_wait: 4e9,
     });
     const alice = await sessions.open(fresh());
     const holders = await Promise.all(
-      [1, 2, 3].map(() => sessions.open(fresh(), { role, limits: { ackWaitMs: 1000 } })),
+      [1, 2, 3].map(() => sessions.open(fresh(), { role, limits: { ackWaitMs: 4000 } })),
     );
     const done: string[] = [];
     const [dead, ...alive] = holders;

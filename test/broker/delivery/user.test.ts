@@ -19,7 +19,11 @@ import {
   barrierCaller,
   startDeliveryService,
 } from "../../support/delivery-service.ts";
+import { useProductionTimings } from "../../support/production-timings.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+
+// An evicted user must be able to reconnect within the settle time.
+useProductionTimings();
 
 let space: TestSpace;
 let auth: AuthService;
