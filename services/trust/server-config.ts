@@ -23,7 +23,7 @@ export type OperatorConfig = {
 
 /**
  * Each call subscribes to its own wildcard reply subject (§13.2), and the broker scans its whole subject cache on every
- * such subscribe and unsubscribe. Measured broker time per call: 38 µs with the cache, 8 µs without.
+ * such subscribe and unsubscribe. Without the cache, a call takes about a fifth of the broker time.
  */
 export const NO_SUBJECT_CACHE = "disable_sublist_cache: true";
 
