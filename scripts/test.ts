@@ -3,7 +3,7 @@
  * Suite flags are listed in scripts/test/suites.ts. All other arguments go to Vitest.
  *
  * Invariants
- * 1. The summary is always the last line on standard output, and the exit code agrees with it.
+ * 1. The counts are always the last line on standard output, and the exit code agrees with them.
  * 2. Each audit finding counts as a failure, and so does a Vitest exit code that its results do not explain.
  */
 import { randomInt } from "node:crypto";

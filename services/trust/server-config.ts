@@ -23,7 +23,7 @@ export type OperatorConfig = {
 
 /**
  * Each call subscribes to its own wildcard reply subject (§13.2), and the broker scans its whole subject cache on every
- * such subscribe and unsubscribe. Without the cache, a call takes about a fifth of the broker time.
+ * such subscribe and unsubscribe. Disabling the cache cuts the broker's CPU time per call by about 80%.
  */
 export const NO_SUBJECT_CACHE = "disable_sublist_cache: true";
 

@@ -33,6 +33,7 @@ import {
 } from "../../support/callout-responder.ts";
 import { createProber, tap } from "../../support/probe.ts";
 import { until } from "../../support/until.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const AUTH = "$SYS.REQ.USER.AUTH";
 
@@ -427,7 +428,7 @@ type Shown = { readonly cid: number; readonly authorized_user?: string; readonly
 async function connections(): Promise<readonly Shown[]> {
   const asked = await (
     await broker.system()
-  ).request("$SYS.REQ.SERVER.PING.CONNZ", JSON.stringify({ auth: true }), { timeout: 20_000 });
+  ).request("$SYS.REQ.SERVER.PING.CONNZ", JSON.stringify({ auth: true }), LONG_TIMEOUT);
   return asked.json<{ data: { connections: Shown[] } }>().data.connections;
 }
 

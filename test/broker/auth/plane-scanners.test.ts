@@ -24,6 +24,7 @@ import { collectGarbage } from "../../support/process-usage.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { jetstreamManager } from "@nats-io/jetstream";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const STREAM = "KV_cotal_auth_main";
 const NAME = "scan_main-ledger";
@@ -54,7 +55,7 @@ const scanOver = (scanner: Scanner): LedgerStore["scan"] =>
 async function kick({ serverId, cid }: ConnectionTuple): Promise<void> {
   const scope = { ...freshHolder(OWNER, "evictor"), space: "main", spaceAccounts: [] };
   const system = await space.connect(await daemonCredential(space, "connection-evictor", "system", scope));
-  await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), { timeout: 20_000 });
+  await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), LONG_TIMEOUT);
 }
 
 /** Writes rows under a new prefix, then a gate. */

@@ -28,6 +28,7 @@ import { EVERYTHING, OWNER, CHECK_RESULTS, SIGN_IN } from "../../support/plane-d
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { storePlaneDeps } from "../../support/store-plane.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let space: TestSpace;
 let store: Connection;
@@ -192,9 +193,7 @@ describe("W131.18 retirement through the service", () => {
       const missing = (of: string) => [dmConsumer("main", p, of, 1), dlvConsumer("main", p, of)];
       expect(await absent(store, missing(uid))).toEqual([false, false]);
       await authority.revoke(p);
-      await store.request(spaceSubjects("main").inst(p, { owner: OWNER, actor: "sender" }), "in the gap", {
-        timeout: 20_000,
-      });
+      await store.request(spaceSubjects("main").inst(p, { owner: OWNER, actor: "sender" }), "in the gap", LONG_TIMEOUT);
       await authority.grant({ ...p, ...EVERYTHING, name: "renewed", kind: "interactive" });
       expect(await absent(store, missing(uid))).toEqual([true, true]);
       const acl = await leaderLast(
@@ -206,7 +205,7 @@ describe("W131.18 retirement through the service", () => {
       const next = await authority.enrol(p, SIGN_IN);
       expect(next.uid).not.toBe(uid);
       const { num_pending: pending } = (
-        await store.request(jsApi.consumerInfo(names.dm, dmDurable(p, next.uid)), "", { timeout: 20_000 })
+        await store.request(jsApi.consumerInfo(names.dm, dmDurable(p, next.uid)), "", LONG_TIMEOUT)
       ).json<{ num_pending: number }>();
       expect(pending).toBe(0);
     } finally {

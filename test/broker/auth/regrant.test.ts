@@ -20,6 +20,7 @@ import { daemonCredential, freshHolder } from "../../support/holders.ts";
 import { freePort, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const names = spaceNames("main");
 const subjects = spaceSubjects("main");
@@ -87,7 +88,7 @@ describe("a space with sign-in", () => {
     const p = principal(before.owner, "mallory");
     const sender = principal(before.owner, "sender");
     const store = await space.store();
-    const send = (text: string) => store.request(subjects.inst(p, sender), text, { timeout: 20_000 });
+    const send = (text: string) => store.request(subjects.inst(p, sender), text, LONG_TIMEOUT);
     const live = await auth.connect(before, "m".repeat(26));
     await send("backlog");
     await say("actor-revoke", p);

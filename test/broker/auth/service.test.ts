@@ -14,6 +14,7 @@ import { type AuthService, startAuthService } from "../../support/auth-service.t
 import { eventually } from "../../support/cli.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const { bucket } = spaceNames("main");
 
@@ -291,12 +292,10 @@ describe("a misconfigured store", () => {
     const space = await startSpace({ auth: "user" });
     const store = await space.store();
     const stream = bucketStream(bucket.auth);
-    const { config } = (await store.request(jsApi.streamInfo(stream), "", { timeout: 20_000 })).json<{
+    const { config } = (await store.request(jsApi.streamInfo(stream), "", LONG_TIMEOUT)).json<{
       config: object;
     }>();
-    await store.request(jsApi.streamUpdate(stream), JSON.stringify({ ...config, allow_direct: true }), {
-      timeout: 20_000,
-    });
+    await store.request(jsApi.streamUpdate(stream), JSON.stringify({ ...config, allow_direct: true }), LONG_TIMEOUT);
     const started = startAuthService(space, { fails: "allow_direct" });
     const error: unknown = await started.then(
       async (auth) => {

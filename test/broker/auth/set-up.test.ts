@@ -15,6 +15,7 @@ import { jsonObject } from "../../../shared/trust/nats-jwt.ts";
 import { bearerOf, edgeRig } from "../../support/edge-rig.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const { channels } = spaceNames("main").bucket;
 const [stream, subject] = [bucketStream(channels), kvKey(channels, SPACE_KEY)];
@@ -79,7 +80,7 @@ describe("connection limits", () => {
   });
 
   test("waits for missing settings until cancelled", async () => {
-    await nc.request(jsApi.streamPurge(stream), JSON.stringify({ filter: subject }), { timeout: 20_000 });
+    await nc.request(jsApi.streamPurge(stream), JSON.stringify({ filter: subject }), LONG_TIMEOUT);
     expect(await stored()).toBeUndefined();
     const stopping = new AbortController();
     const givenUp = failure(loadConnectionLimits(nc, place(stopping.signal)));

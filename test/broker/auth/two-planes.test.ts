@@ -18,6 +18,7 @@ import { OWNER } from "../../support/plane-dependencies.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { stopProcess } from "../../support/stopped.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const HELD = "Acquired the authority plane";
 const LOST = "Ledger scanner failed";
@@ -100,7 +101,7 @@ test("PI.01 W132.12 a frozen holder that lost the plane executes no queued reque
   try {
     // Kick only the scanners, so that it still receives commands.
     for (const { serverId, cid } of [before.ledger, before.records]) {
-      await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), { timeout: 20_000 });
+      await system.request(`$SYS.REQ.SERVER.${serverId}.KICK`, JSON.stringify({ cid }), LONG_TIMEOUT);
     }
     await expect.poll(() => times(first.log(), HELD), WAIT).toBe(2);
     const asked = Array.from({ length: 24 }, (_, n) => granted(`meanwhile${n}`));

@@ -222,8 +222,8 @@ describe("pages of a bucket", () => {
   test("lists the latest values of 2,500 keys in bounded pages", async () => {
     const bucket = "cotal_members_s";
     const keys = Array.from({ length: 2500 }, (_, n) => `k.${n}`);
-    await Promise.all(keys.map((key) => link.nc.request(`$KV.${bucket}.${key}`, "old", { timeout: 20_000 })));
-    await Promise.all(keys.map((key) => link.nc.request(`$KV.${bucket}.${key}`, key, { timeout: 20_000 })));
+    await Promise.all(keys.map((key) => link.nc.request(`$KV.${bucket}.${key}`, "old", LONG_TIMEOUT)));
+    await Promise.all(keys.map((key) => link.nc.request(`$KV.${bucket}.${key}`, key, LONG_TIMEOUT)));
     const seen = new Map<string, string>();
     const sizes: number[] = [];
     let cursor: number | undefined;

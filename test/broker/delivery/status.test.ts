@@ -13,6 +13,7 @@ import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, take } from "../../support/sessions.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 let world: DeliveryWorld;
 let space: TestSpace;
@@ -309,9 +310,9 @@ describe("§4 tracing a sent message", () => {
     const { chat, inst } = spaceSubjects("main");
     const me = poster.view.principal;
     const base = { id: "twice", ts: 1, space: "main", from: { id: idOf(poster), name: "p" }, parts: [] };
-    await nc.request(chat(me, "t8"), JSON.stringify({ ...base, channel: "t8" }), { timeout: 20_000 });
-    await nc.request(chat(me, "t8.other"), JSON.stringify({ ...base, channel: "t8.other" }), { timeout: 20_000 });
-    await nc.request(inst(to.view.principal, me), JSON.stringify({ ...base, to: idOf(to) }), { timeout: 20_000 });
+    await nc.request(chat(me, "t8"), JSON.stringify({ ...base, channel: "t8" }), LONG_TIMEOUT);
+    await nc.request(chat(me, "t8.other"), JSON.stringify({ ...base, channel: "t8.other" }), LONG_TIMEOUT);
+    await nc.request(inst(to.view.principal, me), JSON.stringify({ ...base, to: idOf(to) }), LONG_TIMEOUT);
     const found = await trace(poster, { id: "twice" });
     expect(found.map((one) => [one.kind, one["channel"] ?? one["to"]])).toEqual([
       ["chat", "t8.other"],

@@ -15,6 +15,7 @@ import { createProber } from "../../support/probe.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const ENDPOINT = "com.example.echo";
 const OWNER = `u_${"e".repeat(26)}`;
@@ -31,7 +32,7 @@ beforeAll(async () => {
 afterAll(() => space.stop());
 
 const put = async (key: string, value: object): Promise<number> =>
-  (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value), { timeout: 20_000 })).json<{
+  (await store.request(kvKey(names.bucket.records, key), JSON.stringify(value), LONG_TIMEOUT)).json<{
     seq: number;
   }>().seq;
 

@@ -17,6 +17,7 @@ import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts
 import { type BareOperator, type BareUser, NO_LIMITS, startBareOperator } from "../../support/bare-operator.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 /** Collects the status events of a connection. */
 function statuses(nc: NatsConnection): Status[] {
@@ -61,7 +62,7 @@ describe("refused operations", () => {
     await until("the status came", () =>
       errors(seen).some((error) => error instanceof PermissionViolationError && error.subject === "not.a.publish"),
     );
-    const refusal = await nc.request("not.a.request", "", { timeout: 20_000 }).catch((error: unknown) => error);
+    const refusal = await nc.request("not.a.request", "", LONG_TIMEOUT).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(RequestError);
     expect((refusal as RequestError).cause).toBeInstanceOf(PermissionViolationError);
   });

@@ -14,6 +14,7 @@ import {
 import { type Tap, publishOptions, tap } from "../../support/probe.ts";
 import { api, dump, makeDurable, makeStream, put, streamFacts } from "../../support/raw-jetstream.ts";
 import { until } from "../../support/until.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const NEXT = "$JS.API.CONSUMER.MSG.NEXT.BOX";
 const EXPORTED = ["chat.>", "$KV.presence.>", `${NEXT}.*`, "$JS.ACK.BOX.>"];
@@ -211,7 +212,7 @@ describe("import authorization", () => {
     const stranger = await broker.login(await broker.user("STRANGER"));
     const before = await dump(store, "CHAT");
     stranger.publish("chat.stolen", "x");
-    await expect(stranger.request(`${NEXT}.own`, '{"batch":1,"no_wait":true}', { timeout: 20_000 })).rejects.toThrow(
+    await expect(stranger.request(`${NEXT}.own`, '{"batch":1,"no_wait":true}', LONG_TIMEOUT)).rejects.toThrow(
       RequestError,
     );
     await put(front, "chat.after", "order");

@@ -14,6 +14,7 @@ import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } 
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const POOLS = [
   ...["shared", "large", "manual", "edited", "corrupt"].map((name) => textPool(name, { leaseMs: 600_000 })),
@@ -178,7 +179,7 @@ test("a corrupt item is read from its acceptance, and one that was never accepte
   const { subject = "" } = (await streams.getMessage("EPW_main", { last_by_subj: subjects.allItems })) ?? {};
   await streams.purge("EPW_main", { filter: subject });
   for (const each of [subject, `${subject}-unknown`, subjects.item("malformed")])
-    await store.request(each, "{", { timeout: 20_000 });
+    await store.request(each, "{", LONG_TIMEOUT);
   await work(ann, "corrupt", async (text) => text);
   await expectDepth("corrupt", 0);
   expect(await goal.result()).toBe("text");

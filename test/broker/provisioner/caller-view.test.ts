@@ -32,6 +32,7 @@ import { type Foreign, NOTHING, startForeign } from "../../support/foreign-endpo
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { SPACE, ask, bodyOf, connectToBroker } from "../../support/serve-rig.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const ENDPOINT = "com.example.echo";
 const OWNER = `u_${"a".repeat(26)}`;
@@ -70,9 +71,11 @@ afterAll(async () => {
 const someone = (who: Principal): Caller => ({ principal: who, uid: generateLifecycleUid(randomBytes) });
 const context = (auth: "static" | "open" = "static") => ({ store: store.nc, names, settings: { auth } });
 const put = (bucket: "records" | "acl", key: string, value: unknown) =>
-  store.nc.request(kvKey(names.bucket[bucket], key), typeof value === "string" ? value : JSON.stringify(value), {
-    timeout: 20_000,
-  });
+  store.nc.request(
+    kvKey(names.bucket[bucket], key),
+    typeof value === "string" ? value : JSON.stringify(value),
+    LONG_TIMEOUT,
+  );
 
 async function register(endpoint: string, owner: string): Promise<void> {
   const spec = { endpoint, owner, clusterDigests: [], protocol: { v: 2 } };
@@ -121,7 +124,7 @@ describe("the provisioner's reply", () => {
     const removed = await store.nc.request(
       jsApi.streamPurge(bucketStream(names.bucket.acl)),
       JSON.stringify({ filter: kvKey(names.bucket.acl, key) }),
-      { timeout: 20_000 },
+      LONG_TIMEOUT,
     );
     expect(removed.json()).toMatchObject({ success: true });
     await put("acl", `${OTHER}.odd.${odd.uid}`, { v: 1, capabilities: [ENDPOINT] });

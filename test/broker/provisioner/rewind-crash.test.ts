@@ -19,6 +19,7 @@ import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
 import { startFanoutRig } from "../../support/fanout-rig.ts";
+import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 
 const AHEAD = 6;
 
@@ -28,7 +29,7 @@ async function startRig() {
   const context = { space: "main", store: nc, names: spaceNames("main"), subjects: spaceSubjects("main") };
   const rewound: string[] = [];
   const send = ({ config }: ConsumerSpec, text: string) =>
-    nc.request(config.filter_subject.replaceAll(/[*>]/g, "x"), text, { timeout: 20_000 });
+    nc.request(config.filter_subject.replaceAll(/[*>]/g, "x"), text, LONG_TIMEOUT);
   const reset = ({ stream, name }: ConsumerSpec, seq: number) =>
     apiRequest(nc, jsApi.consumerReset(stream, name), "reset", { seq });
   const state = ({ stream, name }: ConsumerSpec) => durableState(nc, stream, name);
