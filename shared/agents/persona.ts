@@ -89,6 +89,10 @@ export const PersonaFields = z
     cwd: Text,
     /** What happens when the agent asks to use a tool. `ask` asks a person. */
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
+    /** The only tools of the agent program that it may use, by the program's own names. Cotal's tools always remain. */
+    tools: listOf(Text),
+    /** Tools of the agent program that it may not use. */
+    disallowedTools: listOf(Text),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),
     /** In milliseconds after parsing. */

@@ -7,6 +7,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protoco
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
 import { type Environment, PRESETS } from "./presets.ts";
+import { PROGRAMS } from "./programs.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
 
@@ -31,7 +32,7 @@ export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) =
 /** Returns the first preset whose program is on PATH. */
 export function installedPreset(env: NodeJS.ProcessEnv): PresetName | undefined {
   return PRESET_NAMES.find((name) => {
-    const { program } = PRESETS[name];
+    const program = PROGRAMS[name]?.program;
     return program !== undefined && findExecutable(program, ".", env) !== undefined;
   });
 }
@@ -54,7 +55,7 @@ export function checkLaunch(
     throw cannotStart(persona, "no known agent program is on PATH", "install one, or set agent: scripted to try Cotal");
   }
   if (preset === "scripted") return { preset, file: process.execPath, args: [] };
-  const [program = PRESETS[preset].program, ...args] = persona.command ?? [];
+  const [program = PROGRAMS[preset]?.program, ...args] = persona.command ?? [];
   if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");
   const file = findExecutable(program, cwd, env);
   if (file !== undefined) return { preset, file, args };
@@ -62,7 +63,7 @@ export function checkLaunch(
     persona,
     `the program ${program} was not found or is not executable`,
     persona.command === undefined
-      ? `install it with npm install -g ${PRESETS[preset].package}`
+      ? `install it with npm install -g ${PROGRAMS[preset]?.package}`
       : "check the persona's command and the manager's PATH",
   );
 }
@@ -88,7 +89,8 @@ function isExecutable(path: string): boolean {
 export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.ProcessEnv): AgentCommand {
   const { persona, access, user } = launch;
   const found = checkLaunch(persona, launch.cwd, managerEnv);
-  const { driver, variables, configure } = PRESETS[found.preset];
+  const { driver, configure } = PRESETS[found.preset];
+  const variables = PROGRAMS[found.preset]?.variables;
   const env = basicEnvironment(managerEnv, (name) => persona.env?.includes(name) || variables?.test(name) === true);
   const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
   const configured = configure?.({ persona, env, write, instructions: baseInstructions(launch) });

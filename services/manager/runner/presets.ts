@@ -17,14 +17,6 @@ export type PresetContext = {
 export type Preset = {
   /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
   readonly driver: "acp" | "terminal" | "program";
-  /** The executable, unless the persona has a `command`. */
-  readonly program?: string;
-  /** The npm package that provides it. */
-  readonly package?: string;
-  /** The manager's environment variables that this agent needs. */
-  readonly variables?: RegExp;
-  /** What to do if the agent is not signed in to its model provider. */
-  readonly signIn?: string;
   /** What to do if the agent does not connect to Cotal's MCP tools. */
   readonly toolsHint?: string;
   /**
@@ -44,10 +36,6 @@ const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   gemini: {
     driver: "acp",
-    program: "gemini",
-    package: "@google/gemini-cli",
-    variables: /^(?:GEMINI|GOOGLE)_/,
-    signIn: "set GEMINI_API_KEY before cotal up, or run gemini once to sign in",
     toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
     passes: ["model"],
     configure: ({ persona, env }) => ({
@@ -61,10 +49,6 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   },
   opencode: {
     driver: "acp",
-    program: "opencode",
-    package: "opencode-ai",
-    variables: /^OPENCODE_|^(?:ANTHROPIC|OPENAI|OPENROUTER)_API_KEY$/,
-    signIn: "run opencode auth login, or list your provider's key in the persona's env",
     passes: ["model", "instructions"],
     configure: ({ persona, instructions, env, write }) => {
       const own = parseOwn<{ model?: string; instructions?: string[] }>(env["OPENCODE_CONFIG_CONTENT"] ?? "");
@@ -83,10 +67,6 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   },
   qwen: {
     driver: "acp",
-    program: "qwen",
-    package: "@qwen-code/qwen-code",
-    variables: /^(?:QWEN|OPENAI|DASHSCOPE)_/,
-    signIn: "set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL before cotal up, or run qwen once to sign in",
     passes: ["model"],
     configure: ({ persona, env, write }) => ({
       args: ["--acp", "--approval-mode=default", ...modelFlag(persona)],
@@ -101,20 +81,12 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   },
   claude: {
     driver: "acp",
-    program: "claude-agent-acp",
-    package: "@agentclientprotocol/claude-agent-acp",
-    variables: /^ANTHROPIC_|^CLAUDE_(?:CONFIG_DIR$|CODE_(?:OAUTH_TOKEN$|USE_))/,
-    signIn: "set ANTHROPIC_API_KEY before cotal up",
     passes: ["model"],
     configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
     sessionMeta: { claudeCode: { options: { allowedTools: ["mcp__cotal"] } } },
   },
   codex: {
     driver: "acp",
-    program: "codex-acp",
-    package: "@agentclientprotocol/codex-acp",
-    variables: /^(?:CODEX|OPENAI)_/,
-    signIn: "run codex login",
   },
   // The built-in agent that gives fixed replies and uses no model.
   scripted: { driver: "acp", passes: ["model", "instructions"] },

@@ -16,6 +16,7 @@ import {
 import { pause } from "../../../../shared/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import type { RunnerContext } from "../context.ts";
+import { PROGRAMS } from "../programs.ts";
 import { baseInstructions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type TurnUpdates, collectUpdates } from "./acp-updates.ts";
@@ -55,7 +56,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   const sessionId = await openConversation(context, agent, store).catch(async (error: unknown) => {
     const { message, outage } = await explain(error);
     const next =
-      outage === "auth" ? (preset.signIn ?? "list the variable with its API key in the persona's env") : undefined;
+      outage === "auth"
+        ? (PROGRAMS[context.command.preset]?.signIn ?? "list the variable with its API key in the persona's env")
+        : undefined;
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   });
   // `passes` lists what the preset already gives to the program outside ACP.
