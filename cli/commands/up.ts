@@ -12,6 +12,7 @@ import { runPlane } from "../../launcher/run-plane.ts";
 import { defaultState } from "../../launcher/state-folder.ts";
 import { UsageError, wholeNumber } from "../exit.ts";
 import { type Output, outputFailureSignal } from "../output/output.ts";
+import { ownCommand, shellQuote } from "../own-command.ts";
 import { type Invocation, handle } from "../program.ts";
 import { DEFAULT_SPACE, spaceOf, stateOf } from "../connection/target.ts";
 import { oneLine } from "../output/text.ts";
@@ -136,7 +137,7 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     ...(space === DEFAULT_SPACE ? [] : ["--space", space]),
   ];
   const commandLine = (...words: string[]): string =>
-    out.style("cyan", ["npx cotal", ...words, ...targetFlags].join(" "));
+    out.style("cyan", [ownCommand(), ...words, ...targetFlags].join(" "));
   // `findRunning` reports a start-up time of 0.
   const status = ms === 0 ? "is already running" : `is ready after ${(ms / 1000).toFixed(1)} s`;
   out.item(
@@ -166,10 +167,6 @@ const WARNINGS: Readonly<Partial<Record<AuthMode, string>>> = {
 function warning(out: Output, auth: AuthMode): string[] {
   const text = WARNINGS[auth];
   return text === undefined ? [] : [out.style("red", text)];
-}
-
-function shellQuote(text: string): string {
-  return /^[\w./@:+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 function printEvent(out: Output, event: PlaneEvent): void {

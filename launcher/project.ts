@@ -1,0 +1,43 @@
+/** Finds the project that a directory belongs to. */
+import { existsSync, realpathSync, statSync } from "node:fs";
+import { homedir } from "node:os";
+import { dirname, join, resolve, sep } from "node:path";
+
+/** `.git` is a file in a submodule or a linked worktree. */
+const MARKERS = ["cotal.yaml", ".cotal", ".git"];
+const WORKTREES = `${sep}.cotal${sep}worktrees${sep}`;
+const STICKY = 0o1000;
+
+/**
+ * Returns the real path of the nearest directory, from `directory` upwards, that has `cotal.yaml`, `.cotal` or `.git`.
+ * An agent's worktree belongs to the project that contains it.
+ */
+export function findProject(directory: string, home = homedir()): string | undefined {
+  return searchPath(directory, home).find((folder) => MARKERS.some((name) => existsSync(join(folder, name))));
+}
+
+/**
+ * Lists the directories that could be the project of `directory`, nearest first. The search does not go up into the
+ * home directory, the root or a shared directory such as `/tmp`, because they hold unrelated projects.
+ */
+export function searchPath(directory: string, home = homedir()): string[] {
+  const [start = sep] = `${realPath(directory)}${sep}`.split(WORKTREES);
+  const folders = ancestors(resolve(sep, start));
+  const realHome = realPath(home);
+  const end = folders.findIndex((folder) => folder === realHome || folder === sep || isShared(folder));
+  return folders.slice(0, Math.max(end, 1));
+}
+
+/** Returns an absolute path followed by each directory above it. */
+export function ancestors(path: string): string[] {
+  return dirname(path) === path ? [path] : [path, ...ancestors(dirname(path))];
+}
+
+/** Follows links. A path that does not exist is only made absolute. */
+export function realPath(path: string): string {
+  return existsSync(path) ? realpathSync.native(path) : resolve(path);
+}
+
+function isShared(folder: string): boolean {
+  return existsSync(folder) && (statSync(folder).mode & STICKY) !== 0;
+}
