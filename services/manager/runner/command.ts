@@ -5,29 +5,17 @@ import { PRESET_NAMES, type Persona, type PresetName } from "../../../shared/age
 import { ACCESS_VARIABLE } from "../../../shared/client/auth/managed-agent.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
+import { agentEnvironment } from "./environment.ts";
 import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";
-import { type Environment, PRESETS } from "./presets.ts";
-import { PROGRAMS } from "./programs.ts";
+import { PRESETS } from "./presets.ts";
+import { PROGRAMS, installCommand } from "./programs.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
 
-/** What any program needs to find its files, format text and reach the network. */
-const BASIC_VARIABLES = [
-  /^(?:PATH|HOME|USER|LOGNAME|SHELL|TMPDIR|TZ|LANG|LC_\w+|XDG_\w+_HOME)$/,
-  /^(?:https?|all|no)_proxy$/i,
-  /^(?:SSL_CERT_FILE|SSL_CERT_DIR|NODE_EXTRA_CA_CERTS)$/,
-];
+export { basicEnvironment } from "./environment.ts";
 
 const cannotStart = (persona: Persona, why: string, next: string): CotalError =>
   notExecuted(ErrorCode.FailedPrecondition, `cannot start ${persona.name}: ${why}`, next);
-
-export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) => boolean): Environment {
-  const isPassed = (name: string): boolean =>
-    BASIC_VARIABLES.some((names) => names.test(name)) || also?.(name) === true;
-  return Object.fromEntries(
-    Object.entries(env).flatMap(([name, value = ""]) => (value !== "" && isPassed(name) ? [[name, value]] : [])),
-  );
-}
 
 /** Returns the first preset whose program is on PATH. */
 export function installedPreset(env: NodeJS.ProcessEnv): PresetName | undefined {
@@ -55,15 +43,16 @@ export function checkLaunch(
     throw cannotStart(persona, "no known agent program is on PATH", "install one, or set agent: scripted to try Cotal");
   }
   if (preset === "scripted") return { preset, file: process.execPath, args: [] };
-  const [program = PROGRAMS[preset]?.program, ...args] = persona.command ?? [];
+  const known = PROGRAMS[preset];
+  const [program = known?.program, ...args] = persona.command ?? [];
   if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");
   const file = findExecutable(program, cwd, env);
   if (file !== undefined) return { preset, file, args };
   throw cannotStart(
     persona,
     `the program ${program} was not found or is not executable`,
-    persona.command === undefined
-      ? `install it with npm install -g ${PROGRAMS[preset]?.package}`
+    persona.command === undefined && known !== undefined
+      ? `install it with ${installCommand(known).join(" ")}`
       : "check the persona's command and the manager's PATH",
   );
 }
@@ -90,8 +79,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const { persona, access, user } = launch;
   const found = checkLaunch(persona, launch.cwd, managerEnv);
   const { driver, configure } = PRESETS[found.preset];
-  const variables = PROGRAMS[found.preset]?.variables;
-  const env = basicEnvironment(managerEnv, (name) => persona.env?.includes(name) || variables?.test(name) === true);
+  const env = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
   const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
   const configured = configure?.({ persona, env, write, instructions: baseInstructions(launch) });
   const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), socketPath(dir, "mcp")] };

@@ -6,41 +6,70 @@ export type Program = {
   readonly program: string;
   /** The npm package that provides it. */
   readonly package: string;
+  /** The version of the package that Cotal is tested with. */
+  readonly version: string;
   /** The manager's environment variables that this agent needs. */
   readonly variables: RegExp;
   /** What to do if the agent is not signed in to its model provider. */
   readonly signIn: string;
 };
 
+/** Not all of `CLAUDE_CODE_*`: some describe the session that ran `cotal up`, and some turn off safety prompts. */
+const CLAUDE_VARIABLES = new RegExp(
+  [
+    "^ANTHROPIC_",
+    "^CLAUDE_CONFIG_DIR$",
+    "^CLAUDE_CODE_(?:USE_|MAX_|CLIENT_(?:CERT|KEY))",
+    String.raw`^CLAUDE_CODE_(?:OAUTH_TOKEN|SKIP_\w+_AUTH|SUBAGENT_MODEL|EFFORT_LEVEL|API_KEY_HELPER_TTL_MS)$`,
+    "^CLAUDE_CODE_DISABLE_(?:AUTO_MEMORY|BACKGROUND_TASKS|EXPERIMENTAL_BETAS|(?:ADAPTIVE_)?THINKING|WEB_FETCH)$",
+    "^DISABLE_(?:PROMPT_CACHING|INTERLEAVED_THINKING$|COST_WARNINGS$)",
+    "^(?:API_TIMEOUT_MS|MAX_(?:THINKING|MCP_OUTPUT)_TOKENS|MCP_(?:TOOL_)?TIMEOUT)$",
+    "^BASH_(?:(?:DEFAULT|MAX)_TIMEOUT_MS|MAX_OUTPUT_LENGTH)$",
+  ].join("|"),
+);
+
 export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
   gemini: {
     program: "gemini",
     package: "@google/gemini-cli",
+    version: "0.72.0",
     variables: /^(?:GEMINI|GOOGLE)_/,
     signIn: "set GEMINI_API_KEY before cotal up, or run gemini once to sign in",
   },
   opencode: {
     program: "opencode",
     package: "opencode-ai",
+    version: "1.19.5",
     variables: /^OPENCODE_|^(?:ANTHROPIC|OPENAI|OPENROUTER)_API_KEY$/,
     signIn: "run opencode auth login, or list your provider's key in the persona's env",
   },
   qwen: {
     program: "qwen",
     package: "@qwen-code/qwen-code",
+    version: "0.24.4",
     variables: /^(?:QWEN|OPENAI|DASHSCOPE)_/,
     signIn: "set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL before cotal up, or run qwen once to sign in",
   },
   claude: {
     program: "claude-agent-acp",
     package: "@agentclientprotocol/claude-agent-acp",
-    variables: /^ANTHROPIC_|^CLAUDE_(?:CONFIG_DIR$|CODE_(?:OAUTH_TOKEN$|USE_))/,
+    version: "0.101.0",
+    variables: CLAUDE_VARIABLES,
     signIn: "set ANTHROPIC_API_KEY before cotal up",
   },
   codex: {
     program: "codex-acp",
     package: "@agentclientprotocol/codex-acp",
+    version: "2.13.0",
     variables: /^(?:CODEX|OPENAI)_/,
     signIn: "run codex login",
   },
 };
+
+/** Always names a version: without one, npm picks the newest that supports the user's Node, which may be very old. */
+export const installCommand = (program: Program): [string, ...string[]] => [
+  "npm",
+  "install",
+  "-g",
+  `${program.package}@${program.version}`,
+];
