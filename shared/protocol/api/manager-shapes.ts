@@ -1,6 +1,7 @@
 /** Request and response schemas of the `manager` endpoint. Times are epoch milliseconds. */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID, MAX_CHANNEL_LENGTH, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../base/grammar.ts";
+import { unlisted } from "../contract/unlisted.ts";
 
 export const MAX_PERSONA_CHARACTERS = 65_536;
 /** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
@@ -193,6 +194,23 @@ export const AGENT_FAILURE = "ai.cotal.agent.failure";
 export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy", "capacity"]);
 export type AgentFailure = z.infer<typeof AgentFailure>;
 
+/** What a manager found when it checked whether it could start a persona, with its own `PATH` and environment. */
+export const LaunchCheck = z.object({
+  /** The preset that it would use. Absent if it cannot start the persona. */
+  agent: z.string().optional(),
+  /** An `error` prevents the start. A `note` says what could not be checked. */
+  findings: z.array(
+    z.object({
+      level: z.enum(["error", "warning", "note"]),
+      /** `launch`, `version`, `model` or `sign-in`. */
+      about: z.string(),
+      message: z.string(),
+      next: z.string(),
+    }),
+  ),
+});
+export type LaunchCheck = z.infer<typeof LaunchCheck>;
+
 /** A persona: the settings and instructions from which a manager starts an agent. */
 export const PersonaInfo = z.object({
   name: id,
@@ -208,6 +226,8 @@ export const PersonaInfo = z.object({
   problem: z.string().optional(),
   /** The instructions, if one persona was requested by name. */
   instructions: z.string().optional(),
+  /** One entry for each manager that reported on the persona. Older managers do not. */
+  checks: unlisted(z.array(LaunchCheck)),
 });
 export type PersonaInfo = z.infer<typeof PersonaInfo>;
 export const PersonasArgs = z.strictObject({ name: id.optional() });

@@ -8,6 +8,7 @@
 import { z } from "zod";
 import { type SchemaClosure, schemaClosure } from "./closure.ts";
 import { contractInvalid } from "./limits.ts";
+import { isUnlisted } from "./unlisted.ts";
 
 /** The schema for an empty payload, which may be `null` or absent. */
 const VOID_SCHEMA = { type: "null" } as const;
@@ -21,7 +22,7 @@ export function zodClosure(shape: z.ZodType | undefined): SchemaClosure {
 /** Throws `contract-invalid` if the schema has no JSON Schema equivalent. */
 export function zodSchema(shape: z.ZodType): object {
   try {
-    const document = z.toJSONSchema(shape, { target: "draft-2020-12", io: "input", override: checkFlags });
+    const document = z.toJSONSchema(shape, { target: "draft-2020-12", io: "input", override });
     // The round trip removes a non-enumerable, non-JSON property that Zod adds.
     return JSON.parse(JSON.stringify(document)) as object;
   } catch (thrown) {
@@ -30,6 +31,17 @@ export function zodSchema(shape: z.ZodType): object {
       "use strings, numbers, booleans, null, arrays, objects and unions of them",
       thrown,
     );
+  }
+}
+
+type Converted = { readonly zodSchema: z.core.$ZodTypes; readonly jsonSchema: z.core.JSONSchema.BaseSchema };
+
+function override(converted: Converted): void {
+  checkFlags(converted);
+  const { zodSchema: shape, jsonSchema } = converted;
+  if (shape._zod.def.type !== "object") return;
+  for (const [name, field] of Object.entries(shape._zod.def.shape)) {
+    if (isUnlisted(field)) delete jsonSchema.properties?.[name];
   }
 }
 
