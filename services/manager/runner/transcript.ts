@@ -2,27 +2,20 @@
 import { appendFileSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
-import { REDACTED, redactText, safeText } from "../../../shared/daemon/redact.ts";
 import type { TranscriptEntry } from "./control/protocol.ts";
 import { AgentFile, parseOwn, readOptional } from "./files.ts";
+import { type Redactor, createRedactor } from "./secrets/redact.ts";
 
 export const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_ENTRY_LENGTH = 8192;
-/** A shell operator, or a space other than the one between a credential and its label. */
-const WORD_BREAK = /([$`;|&<>()]|(?<!bearer|basic|:)\s)/i;
 const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
 
-export type Transcript = {
+export type Transcript = Redactor & {
   /** The entry is written on the next turn of the event loop. */
   readonly add: (kind: TranscriptEntry["kind"], text: string, tokens?: number) => void;
   readonly flush: () => void;
-  /** Removes secrets and control characters from an agent's text, and limits its length. */
+  /** Removes secrets and control characters from an agent's text, and marks where it cuts a longer one. */
   readonly clean: (text: string, maxLength?: number) => string;
-  /**
-   * Redacts a tool call that is shown for approval. It works word by word, so that text which resembles a secret
-   * cannot hide the rest of a command from the approver.
-   */
-  readonly redactWords: (text: string) => string;
   readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
 };
 
@@ -34,10 +27,13 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   let seq = readTranscript(dir, { limit: 1 })[0]?.seq ?? 0;
   let bytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 
-  const hideKnown = (text: string): string => secrets.reduce((rest, secret) => rest.replaceAll(secret, REDACTED), text);
+  const redactor = createRedactor(secrets);
   const clean: Transcript["clean"] = (text, maxLength = MAX_ENTRY_LENGTH) => {
     const plain = stripVTControlCharacters(text).replaceAll("\t", "  ").replace(CONTROL_CHARACTERS, "");
-    return safeText(hideKnown(plain).trimEnd(), maxLength);
+    // Redact first, because a part of a secret might not be recognised.
+    const safe = redactor.redactWords(plain).trimEnd();
+    if (safe.length <= maxLength) return safe;
+    return `${safe.slice(0, maxLength).toWellFormed()}… (cut from ${safe.length} characters)`;
   };
   const write = (entry: TranscriptEntry): void => {
     if (bytes >= MAX_FILE_BYTES) {
@@ -60,7 +56,7 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
     },
     flush,
     clean,
-    redactWords: (text) => hideKnown(text).split(WORD_BREAK).map(redactText).join(""),
+    ...redactor,
     watch: (listener, signal) => {
       listeners.add(listener);
       signal.addEventListener("abort", () => listeners.delete(listener), { once: true });
