@@ -29,7 +29,7 @@ declare namespace Cotal {
   };
 
   type SpawnOptions = Partial<Named> & {
-    /** Gives the agent a Git worktree of this name. */
+    /** The Git worktree to work in. Agents that share one take turns. */
     worktree?: string;
     join?: readonly (string | Channel)[];
     role?: string;
@@ -72,6 +72,8 @@ declare const cotal: {
   ): Promise<Cotal.Data>;
   /** Posts to a channel once. */
   post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
+  /** Ends an agent before the run ends. */
+  despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
 };
 
 /** Starts an agent. */

@@ -7,8 +7,9 @@
 const { paths = ["src", "test"], focus = "bugs and security problems", reportTo = "general" } = cotal.input ?? {};
 
 async function audit(path) {
+  let reviewer = null;
   try {
-    const reviewer = await spawn("reviewer");
+    reviewer = await spawn("reviewer");
     const { severity, findings } = await ask(reviewer, {
       name: "audit",
       prompt: `Audit ${path} for ${focus}. Change nothing. Rate the worst finding from 0 (none) to 3 (critical).`,
@@ -19,6 +20,11 @@ async function audit(path) {
     return { path, severity, findings };
   } catch (error) {
     return { path, severity: null, findings: `Not audited: ${error.message}` };
+  } finally {
+    // Otherwise every reviewer would keep running until the run ends.
+    if (reviewer !== null) {
+      await cotal.despawn(reviewer);
+    }
   }
 }
 

@@ -23,7 +23,7 @@ const SCOPE_KINDS = new Set(["parallel", "race", "fanOut"]);
 // An orphan is a recorded step that a migration's new program does not reach. The kinds in these two sets
 // never block a migration. They differ only in the verdict that the plan reports.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask"]);
-const KEPT_ORPHANS = new Set(["turn", "call", "post"]);
+const KEPT_ORPHANS = new Set(["turn", "call", "post", "despawn"]);
 
 /** Lists the recorded steps. The journal holds only hashes of their inputs, so a replay recomputes them. */
 export async function describeSteps(program: Program, run: RunState): Promise<StepView[]> {
@@ -91,7 +91,7 @@ function orphanError({ kind, state, status, result }: JournalEntry, carried: boo
 /**
  * Builds a fork's journal from the parent's entries before `stepKey` began. Steps that were in progress then, other
  * than scopes, are left out, so that the fork starts them again. An agent spawned earlier is reused (`adopted`) if its
- * spawn has `onFork: "adopt"`, and is otherwise spawned again.
+ * spawn has `onFork: "adopt"`, and is otherwise spawned again, unless the run had already despawned it.
  */
 export async function planFork(program: Program, parent: RunState, stepKey: string, runId: string): Promise<ForkPlan> {
   const error = (code: Code, step: string): LanguageError => new LanguageError(diagnose(program, { code, step }));
@@ -104,16 +104,28 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   const journal: JournalEntry[] = [];
   const adopted: AgentHandle[] = [];
   const restarted = new Set<string>();
-  for (const [key, entry] of foldJournal(prefix)) {
+  const steps = [...foldJournal(prefix)];
+  const inputOf = (key: string, field: string): unknown => {
+    const input = reached.get(key)?.input;
+    return isObject(input) ? input[field] : undefined;
+  };
+  const despawned = new Set(
+    steps.flatMap(([key, { kind, status }]) => (kind === "despawn" && status === "ok" ? inputOf(key, "agent") : [])),
+  );
+  for (const [key, entry] of steps) {
     if (entry.state === "pending" && !SCOPE_KINDS.has(entry.kind)) {
       // A fork cannot start while a conclave is open, or inside a step that would itself start again (`waitUntil`).
       if (entry.kind === "conclave" || withAncestors(stepKey).includes(key)) throw error("L5020", key);
       restarted.add(key);
     }
     if (withAncestors(key).some((path) => restarted.has(path))) continue;
-    const handle = entry.kind === "spawn" && entry.status === "ok" ? (entry.result as AgentHandle) : undefined;
-    const input = reached.get(key)?.input;
-    const adopt = isObject(input) && input["onFork"] === "adopt";
+    // The program knows an agent by its first id, also if an earlier fork spawned it again.
+    const isLiving =
+      entry.kind === "spawn" &&
+      entry.status === "ok" &&
+      !despawned.has(((entry.inherited?.result ?? entry.result) as AgentHandle).agent);
+    const handle = isLiving ? (entry.result as AgentHandle) : undefined;
+    const adopt = inputOf(key, "onFork") === "adopt";
     // An agent that has a worktree must be adopted, because a fork cannot recreate the worktree.
     if (handle && adopt) adopted.push(handle);
     else if (handle?.worktree !== undefined) throw error("L5019", key);

@@ -105,6 +105,8 @@ export type EffectInputs = {
   };
   /** Result: `{ id }`. */
   post: { channel: string; text: string };
+  /** Ends an agent. Result: null, once the agent has ended. */
+  despawn: { agent: string };
 };
 
 export type EffectKind = keyof EffectInputs;
@@ -253,7 +255,7 @@ export type Orphan = {
   readonly key: string;
   readonly entry: JournalEntry;
   /**
-   * Only `rejected` blocks the migration. `kept` is a turn, call or post, `overridden` is listed in `overrides`, and
+   * Only `rejected` blocks the migration. `kept` is a step that may have changed something, `overridden` is listed in `overrides`, and
    * `ignored` is any other step.
    */
   readonly verdict: "ignored" | "kept" | "overridden" | "rejected";

@@ -106,6 +106,7 @@ export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
         () => ask(team.reviewer, { name: "verdict", schema: { approved: "boolean" }, attempts: 2 }),
         { name: "meeting" },
       );
+      await cotal.despawn(team.reviewer);
       cotal.output([work.value.map((result) => result.status), verdict.approved]);`,
     script: {
       wait: { after: "1h" },

@@ -77,6 +77,12 @@ export function hostAgents(context: HostContext): HostedAgents {
     },
     close: async (processes) => void (await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)))),
   };
+  context.worktrees.hasAgent = ({ path }) =>
+    hosted
+      .all()
+      .some(
+        ({ record, process }) => record.worktree?.path === path && (record.end === undefined || process !== undefined),
+      );
   for (const record of files.readAll()) start(new Agent(context, record));
   return hosted;
 }
@@ -104,7 +110,9 @@ async function allocateName(context: HostContext, record: AgentRecord): Promise<
   }
 }
 
-function assertWorktreeFree({ worktree }: AgentRecord, others: readonly Agent[]): void {
+/** The agents of a run may share a worktree, because the run gives only one of them a turn at a time. */
+function assertWorktreeFree({ worktree, goal }: AgentRecord, others: readonly Agent[]): void {
+  if (goal.args.run !== undefined) return;
   if (worktree === undefined || others.every(({ record }) => record.worktree?.path !== worktree.path)) return;
   throw agentError("worktree-busy", {
     code: ErrorCode.Conflict,

@@ -12,6 +12,7 @@ import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
+import { type Worktrees, gitFor, openWorktrees } from "./worktrees.ts";
 import { type Staging, openStaging } from "../transfers/staging.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
@@ -30,6 +31,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly environment?: string | undefined;
   /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
+  readonly worktrees: Worktrees;
   readonly state: HostState;
   /** Finds personas. */
   readonly catalog: Catalog;
@@ -59,15 +61,17 @@ export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoin
 
 export function hostContext(
   settings: HostSettings,
-  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "catalog">,
+  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "worktrees" | "catalog">,
 ): HostContext {
   const { data, personas, homes } = settings;
+  const users = homes === undefined ? undefined : agentUsers(resolve(homes));
   return {
     ...settings,
     ...rest,
     files: agentFiles(data, rest.log),
     transcripts: openStaging(join(data, "transcripts")),
-    users: homes === undefined ? undefined : agentUsers(resolve(homes)),
+    users,
+    worktrees: openWorktrees(gitFor({ users })),
     catalog: createCatalog([join(data, "personas"), personas], rest.state),
   };
 }

@@ -21,7 +21,6 @@ import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
 import { adoptProcess, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
-import { ensureWorktree, gitFor, removeWorktreeIfClean } from "./worktrees.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */
@@ -135,7 +134,7 @@ async function resume({ context, record }: Agent): Promise<string | undefined> {
 
 async function launch(agent: Agent): Promise<void> {
   const { launches, worktree, persona, cwd } = agent.record;
-  if (worktree !== undefined) await ensureWorktree(gitFor(agent.context), worktree);
+  if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal);
   checkLaunch(persona, cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   // That takes seconds, so it is skipped for a worker that was only stopped while idle.
@@ -194,7 +193,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await context.identities.retire(credentialOf(record));
   await withdrawStaleApprovals(agent);
   if (record.worktree !== undefined)
-    await removeWorktreeIfClean(gitFor(context), record.worktree).catch(warn("Could not remove a worktree"));
+    await context.worktrees.release(record.worktree).catch(warn("Could not remove a worktree"));
   await advanceName(context, record, { state: "released" });
   if (context.closing.aborted) return;
   const { agentId, uids, goal } = record;

@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import pLimit from "p-limit";
 import { z } from "zod";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { inSharedWorkspace } from "../runner/shared-workspace.ts";
 import type { AgentUsers } from "./users.ts";
 
@@ -18,6 +19,24 @@ const NOBODY = { uid: 65_534, gid: 65_534 };
 
 /** `git worktree` commands run one at a time, because concurrent ones can read each other's incomplete files. */
 const serially = pLimit(1);
+
+export type Worktrees = {
+  readonly ensure: (worktree: Worktree, goal: SpawnGoal) => Promise<void>;
+  /** Call when an agent has ended. Does nothing while another agent has the worktree. */
+  readonly release: (worktree: Worktree) => Promise<void>;
+  /** Replaced by the code that hosts agents. */
+  hasAgent: (worktree: Worktree) => boolean;
+};
+
+export function openWorktrees(git: Git): Worktrees {
+  const worktrees: Worktrees = {
+    ensure: (worktree) => ensureWorktree(git, worktree),
+    release: (worktree) =>
+      serially(async () => (worktrees.hasAgent(worktree) ? undefined : removeIfClean(git, worktree))),
+    hasAgent: () => false,
+  };
+  return worktrees;
+}
 
 /**
  * Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. `run`
@@ -37,7 +56,7 @@ export async function planWorktree(
 }
 
 /** Creates the worktree unless it exists. An existing branch is reused. */
-export function ensureWorktree(git: Git, { branch, path, repository }: Worktree): Promise<void> {
+function ensureWorktree(git: Git, { branch, path, repository }: Worktree): Promise<void> {
   return serially(async () => {
     if (existsSync(join(path, ".git"))) return;
     const hasBranch = (await git(repository, "branch", "--list", branch)) !== "";
@@ -50,13 +69,11 @@ export function ensureWorktree(git: Git, { branch, path, repository }: Worktree)
 }
 
 /** Removes the worktree only if everything in it, including ignored files, is committed to a branch. */
-export function removeWorktreeIfClean(git: Git, { path, repository }: Worktree): Promise<void> {
-  return serially(async () => {
-    if (!existsSync(join(path, ".git"))) return;
-    const changes = await git(path, "status", "--porcelain", "--ignored", "--untracked-files=normal");
-    const branch = await git(path, "branch", "--show-current");
-    if (changes === "" && branch !== "") await git(repository, "worktree", "remove", path);
-  });
+async function removeIfClean(git: Git, { path, repository }: Worktree): Promise<void> {
+  if (!existsSync(join(path, ".git"))) return;
+  const changes = await git(path, "status", "--porcelain", "--ignored", "--untracked-files=normal");
+  const branch = await git(path, "branch", "--show-current");
+  if (changes === "" && branch !== "") await git(repository, "worktree", "remove", path);
 }
 
 /** A repository's filters can run any command. So if agents have their own OS users, Git runs as `nobody`. */

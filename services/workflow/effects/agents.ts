@@ -1,10 +1,11 @@
 /**
- * The effects that direct agents: `spawn`, `turn`, `ask`, `monitor` and `conclave`, which temporarily joins several
- * agents to one channel. The manager performs them.
+ * The effects that direct agents: `spawn`, `turn`, `ask`, `despawn`, `monitor` and `conclave`, which temporarily joins
+ * several agents to one channel. The manager performs them.
  */
 import { z } from "zod";
 import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
 import { SLOW_START, checkStart } from "../../../shared/client/agents/slow-start.ts";
 import type { EffectRequest } from "../../../shared/language/types.ts";
 import {
@@ -79,7 +80,7 @@ export const spawn: Effect<"spawn"> = {
   stop: async (run, step) => {
     await stopGoal(run, step);
     const name = Spawned.safeParse(step.external).data?.name;
-    if (name !== undefined) await despawn(run, name, "its spawn step was cancelled");
+    if (name !== undefined) await endAgent(run, name, "its spawn step was cancelled");
   },
 };
 
@@ -128,11 +129,25 @@ export async function despawnAgents(run: EffectContext): Promise<void> {
   const spawners = new Map(spawnsOf(run).map((spawned) => [spawned.name, spawned.run]));
   await mapConcurrent([...spawners], DESPAWN_CONCURRENCY, async ([name, runId]) => {
     const spawner = await run.host.table.read(runId);
-    if (spawner === undefined || spawner.end !== undefined) await despawn(run, name, "its workflow run ended");
+    if (spawner === undefined || spawner.end !== undefined) await endAgent(run, name, "its workflow run ended");
   });
 }
 
-const despawn = (run: EffectContext, name: string, reason: string): Promise<unknown> =>
+export const despawn: Effect<"despawn"> = {
+  advance: async (run, { input: { agent: name } }) => {
+    try {
+      const args = { agent: { name }, reason: "its workflow run despawned it" };
+      const { data } = await (await run.client()).call(endpoint, "despawn", args);
+      if (AgentInfo.parse(data).state === "stopping") return waiting({ at: run.host.now() + SLOW_START.pollMs });
+    } catch (thrown) {
+      // The manager forgets an agent some time after it has ended.
+      if (!isCode(thrown, ErrorCode.NotFound)) throw thrown;
+    }
+    return succeeded(null);
+  },
+};
+
+const endAgent = (run: EffectContext, name: string, reason: string): Promise<unknown> =>
   callManager(run, "despawn", { agent: { name }, reason }).catch(ignoreRejection);
 
 const callManager = async (run: EffectContext, command: string, args: object): Promise<unknown> =>

@@ -12,7 +12,7 @@ import type { EffectKind, EffectOutcome, EffectRequest, Host, JournalEntry } fro
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
 import { RunRevoked } from "../driver/admission.ts";
-import { ask, conclave, monitor, spawn, turn } from "./agents.ts";
+import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";
 import { checkpoint } from "./checkpoint.ts";
 import { type Effect, type EffectContext, type Progress, waiting } from "./effect.ts";
@@ -33,6 +33,7 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   conclave,
   call,
   post,
+  despawn,
 };
 
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */

@@ -45,11 +45,15 @@ export class Agents {
     return { ready, leave: left.resolve };
   }
 
+  /** Returns a failure unless this run spawned the agent. */
+  checkOwn(agent: string): Completion | undefined {
+    return this.#handles.has(agent) ? undefined : failure("L4016", `the agent ${agent} was not spawned by this run`);
+  }
+
   /** Reserves the agent's worktree until `endTurn`, or returns why the turn cannot start. */
   beginTurn(agent: string): Completion | undefined {
     const handle = this.#handles.get(agent);
-    if (handle === undefined) return failure("L4016", `the agent ${agent} was not spawned by this run`);
-    if (handle.worktree === undefined) return undefined;
+    if (handle?.worktree === undefined) return this.checkOwn(agent);
     const user = this.#worktreeUsers.get(handle.worktree);
     if (user !== undefined) return failure("L4008", `${user} is already working in the worktree ${handle.worktree}`);
     this.#worktreeUsers.set(handle.worktree, agent);

@@ -94,6 +94,7 @@ function recordableJson(value: Value, name: string, branch: Branch): Json {
 const COTAL_FUNCTIONS = {
   call: effect("call"),
   post: effect("post"),
+  despawn: effect("despawn"),
   output: builtin(([value], branch) => {
     if (branch.depth > 0) throw fault("L2032", "a branch cannot set the run's output");
     branch.walk.output = recordableJson(value, "output", branch);

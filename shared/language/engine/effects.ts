@@ -19,7 +19,12 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   // A fork repeats the original run's spawns, whose entries are marked `inherited`. If `walk.trace` is set, this
   // execution only inspects the journal and cannot spawn, so it continues with the original run's result.
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
-  return after(step.readyToAct(), () => (kind === "turn" || kind === "ask" ? takeTurn(step) : performAndRecord(step)));
+  return after(step.readyToAct(), () => {
+    if (kind === "turn" || kind === "ask") return takeTurn(step);
+    const isChecked = kind === "despawn" && !branch.cancelled;
+    const refusal = isChecked ? branch.walk.agents.checkOwn(step.input["agent"] as string) : undefined;
+    return refusal ? record(step, refusal) : performAndRecord(step);
+  });
 }
 
 /** `persona` is a name or `{ persona, model?, variant? }`. The record's fields are merged into the step's input. */

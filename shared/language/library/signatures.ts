@@ -183,6 +183,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     ["endpoint", "command", "args"],
   ),
   post: signature({ channel, text }, { name }, ["channel", "text"]),
+  despawn: signature({ agent }, { name: optionalName }, ["agent"]),
 };
 
 /** The pure functions that describe an event or a channel. */

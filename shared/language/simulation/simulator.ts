@@ -24,6 +24,7 @@ export class Simulator implements Host {
   readonly #outcomes = new Map<string, Timed>();
   readonly #timers = new Map<string, Timer>();
   readonly #agents = new Map<string, Permits>();
+  readonly #despawned = new Set<string>();
 
   constructor(script: Script, startedAt: number, usePlaceholders = false) {
     this.#script = script;
@@ -82,6 +83,8 @@ export class Simulator implements Host {
   #decide(request: EffectRequest): Timed | undefined {
     const { startedAt, dueAt = Infinity } = request;
     if (request.kind === "sleep") return { status: "ok", result: null, endedAt: dueAt };
+    if ((request.kind === "turn" || request.kind === "ask") && this.#despawned.has(request.input.agent))
+      return { ...failure("L4002", `${request.input.agent} has ended: despawned`), endedAt: startedAt };
     if (!this.#usePermit(request)) return { ...failure("L4001"), endedAt: startedAt };
     const answer = this.#nextAnswer(request);
     if (answer === undefined) return undefined;
@@ -132,6 +135,9 @@ export class Simulator implements Host {
         return { channel: request.input.channel ?? `conclave.${request.name}` };
       case "post":
         return { id: request.requestId };
+      case "despawn":
+        this.#despawned.add(request.input.agent);
+        return null;
       default:
         return answer;
     }

@@ -12,6 +12,8 @@ test.each([
   ["L4000", "await work(a);", { error: "no quota" }],
   ["L4001", "await map([a, a, a], work);", {}],
   ["L4002", "await work(a);", { error: { code: "L4002", message: "exited" } }],
+  ["L4002", "await work(a); await cotal.despawn(a); await work(a);", {}],
+  ["L4016", "await cotal.despawn({ agent: 'stranger' });", {}],
   ["L4003", "await work(a);", { after: "2h" }],
   ["L4004", "await work(a);", { result: { status: "handoff", to: "c" } }],
   ["L4005", "await work(a);", { result: { status: "handoff", to: "stranger" } }],

@@ -49,6 +49,7 @@ test.each([
   ["parallel({})", "ignored", "ignored"],
   ["turn(a, { name: 'x' })", "kept", "kept"],
   ["cotal.post('c', 't', { name: 'x' })", "kept", "kept"],
+  ["cotal.despawn(a)", "kept", "kept"],
   ["spawn('other')", "L5003", "overridden"],
   ["checkpoint('x', '?')", "L5004", "overridden"],
   ["notify([a], { decision: 'd', outcome: 'o' })", "L5013", "ignored"],
@@ -117,6 +118,13 @@ test("F2.14 a fork keeps earlier results, respawns or adopts agents, and can be 
       { agent: "reviewer-2" },
     ]);
   }
+});
+
+test("a fork does not spawn an agent again that the run had despawned", async () => {
+  const source = `await fanOut(["w"], async (worktree) => cotal.despawn(await spawn("a", { worktree })), { name: "all" });
+    const b = await spawn("b"); await sleep("1s"); await cotal.despawn(b);`;
+  const { journal } = await planFork(compile(source), (await recorded(source)).run, "/sleep#0", "fork");
+  expect(journal.filter(({ kind }) => kind === "spawn").map(({ status }) => status)).toEqual(["ok", "refused"]);
 });
 
 test("F2.14 a fork inside a scope reopens it and drops the effects in progress", async () => {
