@@ -1,11 +1,14 @@
 /** Reads and writes persona files: YAML front matter between `---` lines, followed by instructions. */
 import { parse as parsePath } from "node:path";
 import { stringify } from "yaml";
+import { z } from "zod";
 import { readTextFile } from "../files/text.ts";
 import { containedIn } from "../protocol/base/channels.ts";
 import { badRequest } from "../protocol/base/errors.ts";
-import { COMMAND_PRESETS, type Persona, PersonaFields } from "./persona.ts";
-import { type FieldPath, type YamlFile, omitEmpty, parseYamlFile, similarName } from "./yaml-file.ts";
+import { parseFrontMatter } from "./loose-front-matter.ts";
+import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields } from "./persona.ts";
+import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
+import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../protocol/pool/subjects.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
@@ -14,8 +17,6 @@ export type ParsedPersona = { readonly persona: Persona; readonly warnings: read
 
 /** What a file states, before defaults are filled in. */
 export type PersonaDraft = PersonaFields & Pick<Persona, "name" | "instructions" | "metadata">;
-
-const FIELD_NAMES = Object.keys(PersonaFields.shape);
 
 export const readPersonaFile = (path: string): ParsedPersona =>
   parsePersona(readTextFile(path, MAX_PERSONA_BYTES), path);
@@ -40,11 +41,21 @@ export function parsePersonaDraft(text: string, file: string): { draft: PersonaD
     throw badRequest(`${file}:${start + 1}: the front matter is not closed`, "add a --- line before the instructions");
   }
   // The empty lines keep YAML's line numbers equal to the file's.
-  const yaml = parseYamlFile("\n".repeat(start + 1) + lines.slice(start + 1, end).join("\n"), file);
-  const { name } = parsePath(file);
-  const fields = parsePersonaFields({ name, ...omitEmpty(yaml.fields) }, yaml);
+  const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file);
+  const name = chooseName(yaml, parsePath(file).name);
+  const fields = parsePersonaFields({ ...omitEmpty(yaml.fields), name }, yaml);
   const instructions = lines.slice(end + 1).join("\n");
-  return { draft: { ...fields, name: fields.name ?? name, instructions: instructions.trim() }, yaml };
+  return { draft: { ...fields, name, instructions: instructions.trim() }, yaml };
+}
+
+/** If no valid name can be derived, returns an invalid one for the validation to report. */
+function chooseName(yaml: YamlFile, fileName: string): string {
+  const stated = yaml.parse(z.string("expected a name"), yaml.fields["name"] ?? fileName, ["name"]);
+  const name = toPersonaName(stated) ?? toPersonaName(fileName) ?? stated;
+  if (name !== stated) {
+    yaml.warnings.push(yaml.describe(["name"], `read as ${name}, because a name has only letters, digits, _ and -`));
+  }
+  return name;
 }
 
 /** Validates the known fields at `path`, and collects other scalars (all strings in a `YamlFile`) as metadata. */
@@ -53,16 +64,18 @@ export function parsePersonaFields(
   yaml: YamlFile,
   path: FieldPath = [],
 ): PersonaFields & Pick<Persona, "metadata"> {
+  const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
   const metadata: [string, string][] = [];
   for (const [key, value] of Object.entries(given)) {
     if (FIELD_NAMES.includes(key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
     const similar = similarName(key, FIELD_NAMES);
-    if (similar === undefined && typeof value === "string") continue;
-    const hint = similar === undefined ? "" : `; did you mean ${similar}?`;
-    yaml.warnings.push(yaml.describe([...path, key], `this field has no effect${hint}`));
+    if (similar === undefined && typeof value === "string" && !IGNORED_FIELDS.has(key)) continue;
+    const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
+    warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
-  return { ...yaml.parse(PersonaFields, given, path), metadata: Object.fromEntries(metadata) };
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
+  return { ...fields, metadata: Object.fromEntries(metadata) };
 }
 
 /** Fills in the defaults and checks that the fields agree with each other. */

@@ -9,6 +9,7 @@ export const COMMAND_PRESETS = ["acp", "terminal", "program"] as const;
 export const PRESET_NAMES = ["gemini", "opencode", "qwen", "claude", "codex", "scripted", ...COMMAND_PRESETS] as const;
 export type PresetName = (typeof PRESET_NAMES)[number];
 
+export const MAX_TEXT_LENGTH = 4096;
 const MAX_LIST_LENGTH = 256;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** Node's timers fire at once for delays over 24.8 days. */
@@ -50,7 +51,7 @@ const wholeNumber = (minimum: number): z.ZodType<number> =>
 const Flag = z.union([z.boolean(), z.stringbool()], "expected true or false");
 
 const Name = z.string().regex(ROLE_TOKEN, "use 1 to 64 letters, digits, _ and -");
-const Text = z.string().min(1).max(4096);
+const Text = z.string().min(1).max(MAX_TEXT_LENGTH);
 const Channels = listOf(ChannelField);
 const Arguments = z.array(z.string().max(16_384), "expected a list, as in [node, agent.js]").max(MAX_LIST_LENGTH);
 
@@ -90,9 +91,9 @@ export const PersonaFields = z
     /** What happens when the agent asks to use a tool. `ask` asks a person. */
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
     /** The only tools of the agent program that it may use, by the program's own names. Cotal's tools always remain. */
-    tools: listOf(Text),
+    tools: z.array(z.string()),
     /** Tools of the agent program that it may not use. */
-    disallowedTools: listOf(Text),
+    disallowedTools: z.array(z.string()),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),
     /** In milliseconds after parsing. */
@@ -109,6 +110,7 @@ export const PersonaFields = z
   })
   .partial();
 export type PersonaFields = z.infer<typeof PersonaFields>;
+export const FIELD_NAMES: readonly string[] = Object.keys(PersonaFields.shape);
 
 /** A validated persona with its defaults filled in. It is plain JSON. */
 export type Persona = PersonaFields & {
