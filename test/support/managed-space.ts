@@ -8,7 +8,7 @@ import { managerEnv } from "../../launcher/managed-agents.ts";
 import { readPlane } from "../../launcher/plane-record.ts";
 import { daemonEnv } from "../../launcher/plane-settings.ts";
 import { type AgentInfo, type Agents, agentsOf } from "../../shared/client/agents/index.ts";
-import { type SessionCredentials, type Session, connect } from "../../shared/client/index.ts";
+import { type InboxItem, type SessionCredentials, type Session, connect } from "../../shared/client/index.ts";
 import { loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { cli, planeOn, withDaemons } from "./cli.ts";
@@ -62,13 +62,15 @@ export async function startManagedSpace(
       (opened) => opened.close(),
     );
   const session = await open(signedIn({ actor: "cli", state }));
-  const received: string[] = [];
-  session.onItem((item) => void received.push(item.text));
+  const items: InboxItem[] = [];
+  session.onItem((item) => void items.push(item));
   return {
     root,
     plane,
     workspace,
     session,
+    /** What `session` has received. */
+    items,
     agents: agentsOf(session),
     up,
     open,
@@ -77,7 +79,7 @@ export async function startManagedSpace(
     untilReceived: (text: string) =>
       until(
         `received ${text}`,
-        () => received.some((message) => message.includes(text)) || received.join("\n"),
+        () => items.some((item) => item.text.includes(text)) || items.map((item) => item.text).join("\n"),
         WAIT_MS,
       ),
     /** Fetches the metrics of a daemon that the launcher started. */

@@ -1,6 +1,7 @@
 /** Starts, adopts and stops an agent's runner. */
 import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
-import { type Runner, adoptRunner, startRunner } from "../runner/control/handle.ts";
+import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
+import { writeAccess } from "../runner/files.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
 import { installTranscript } from "../runner/resume.ts";
@@ -37,6 +38,19 @@ export async function startProcess(agent: Agent): Promise<void> {
 export async function stopProcess(agent: Agent, retire: boolean): Promise<void> {
   await agent.process?.runner.stop({ retire });
   agent.process = undefined;
+}
+
+/** Tells the senders of unread requests that no answer will come, for an agent whose runner could not. */
+export async function notifySenders(agent: Agent): Promise<void> {
+  const { uids, end, hasBeenReady, persona, spawnedAt } = agent.record;
+  if (uids.length === 0) return;
+  // The start may have failed before this file was written.
+  writeAccess(agent.directory, accessOf(agent));
+  const why = { failed: "it could not start", escalated: "it was retired after repeated crashes", stopped: undefined };
+  await notifyRetired(agent.directory, {
+    why: end && why[end.state],
+    unjoined: hasBeenReady ? undefined : { channels: persona.subscribe, sinceMs: spawnedAt },
+  });
 }
 
 function accessOf({ context: { servers, tls, space, exchange }, record }: Agent): AgentAccess {

@@ -12,14 +12,14 @@ import { isCode } from "../../../shared/broker/errors.ts";
 import { CotalError, ErrorCode, RETRY_AFTER, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { dashForm } from "../../../shared/protocol/base/principals.ts";
 import { isUnreachable } from "../../../shared/service/wait.ts";
-import { checkLaunch, notifyRetired } from "../runner/control/handle.ts";
+import { checkLaunch } from "../runner/control/handle.ts";
 import type { Failure } from "../runner/control/protocol.ts";
 import { readTranscript } from "../runner/transcript.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
-import { adoptProcess, startProcess, stopProcess } from "./processes.ts";
+import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, restartPolicy } from "./restart-policy.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
@@ -180,12 +180,13 @@ function handleExit(agent: Agent, { code, message, next }: Failure, wasReady: bo
 async function remove(agent: Agent, end: End): Promise<void> {
   const { context, record, directory } = agent;
   const warn = (message: string) => (err: unknown) => context.log.warn(message, { agent: record.name, err });
-  const hasRunner = agent.process !== undefined && agent.process.exit === undefined;
+  const runner = agent.process?.isReady === true && agent.process.exit === undefined ? agent.process.runner : undefined;
   await stopProcess(agent, true);
   await context.users?.release(directory).catch(warn("Could not clean up an agent's user; its id stays reserved"));
   await advanceName(context, record, { state: "draining" });
-  if (!hasRunner && record.hasBeenReady)
-    await notifyRetired(directory).catch(warn("Could not notify an agent's senders"));
+  // A runner that was ready has told the senders itself, unless it crashed.
+  if (runner === undefined || runner.status().failure !== undefined)
+    await notifySenders(agent).catch(warn("Could not notify an agent's senders"));
   // Despawn children first: they need their parent's grant to tell waiting senders that no answer will come. A child
   // that is missed ends at its next identity check.
   if (record.persona.capabilities !== undefined)

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { managedAgent } from "../../../shared/client/auth/managed-agent.ts";
 import { connect } from "../../../shared/client/session/session.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
 import { jsonLine } from "../../../shared/mcp/format.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
@@ -20,7 +21,7 @@ import { Heading } from "./turns/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./turns/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
-import { openStore } from "./turns/store.ts";
+import { type Store, openStore } from "./turns/store.ts";
 import type { TurnContext } from "./turns/turn.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
 
@@ -35,14 +36,11 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const tools = await openToolSocket(runner);
   stopping.throwIfAborted();
   const [connected, driver] = await Promise.all([
-    connect({ ...managedAgent(join(dir, AgentFile.Access)), signal: stopping }),
+    openSession(runner, store),
     child === undefined
       ? openTerminal(runner)
       : openAcp(runner, child, store, async (call) => isOwnTool(call, tools.names()) || permissions.request(call)),
   ]);
-  void connected.closed.then(runner.fail);
-  if (launch.environment !== undefined) connected.setPresence({ environment: launch.environment });
-  await joinChannels(runner, connected, store);
   stopping.throwIfAborted();
 
   const session = rememberChannels(connected, store);
@@ -71,6 +69,15 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     ...turnControls(context, scheduler),
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };
+}
+
+/** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */
+async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
+  const options = managedAgent(join(runner.dir, AgentFile.Access));
+  const session = await connect({ ...options, deferPresence: true, signal: runner.stopping });
+  void session.closed.then(runner.fail);
+  await joinChannels(runner, session, store);
+  return session;
 }
 
 function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
@@ -102,10 +109,12 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
  * A condition says why the agent is waiting, such as `rate_limit`. Every peer can read presence, so it has the
  * condition's code but not the model provider's error message.
  */
-function publishPresence({ session, status, stopping }: TurnContext, scheduler: Scheduler): void {
-  status.watch(({ state }) => {
-    const code = state === "waiting" ? "approval" : scheduler.condition;
+function publishPresence({ session, status, stopping, launch }: TurnContext, scheduler: Scheduler): void {
+  status.watch(({ state, permissions }) => {
+    const awaited = permissions.length > 0 ? "approval" : "input";
+    const code = state === "waiting" ? awaited : scheduler.condition;
     session.setPresence({
+      environment: launch.environment ?? null,
       status: state === "idle" || state === "working" ? state : "waiting",
       condition: code === undefined ? null : { code },
       ...(state === "idle" ? { activity: null } : {}),

@@ -54,8 +54,9 @@ export type PresenceWriter = {
   /** Updates the record and publishes it immediately. */
   readonly set: (change: PresenceChange) => void;
   readonly record: () => Presence;
+  /** Starts publishing, unless it has already started or stopped. */
   readonly start: () => void;
-  /** Publishes now. Used after a reconnect, when the record may have expired. */
+  /** Publishes now, if started. Used after a reconnect, when the record may have expired. */
   readonly beat: () => void;
   /** Stops the heartbeat and writes the final offline record. */
   readonly offline: (timeoutMs: number) => Promise<void>;
@@ -95,6 +96,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
   let state: State = { status: "idle", statusSince: now(), attention: "open" };
   let timer: NodeJS.Timeout | undefined;
   let failing = false;
+  let isStopped = false;
 
   const record = (): Presence => ({ card, ...state, lifecycleUid: identity.uid, runtime, ts: now() });
   const write = async (value: Presence): Promise<void> => {
@@ -107,8 +109,13 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
       failing = true;
     }
   };
-  const beat = (): void => void write(record());
-  const stop = (): void => clearInterval(timer);
+  const beat = (): void => {
+    if (timer !== undefined) void write(record());
+  };
+  const stop = (): void => {
+    isStopped = true;
+    clearInterval(timer);
+  };
   return {
     record,
     beat,
@@ -117,11 +124,12 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
       const next = applyChange(state, change, now());
       assertValid({ card, ...next, ts: now() });
       state = next;
-      if (timer !== undefined) beat();
+      beat();
     },
     start: () => {
-      beat();
+      if (timer !== undefined || isStopped) return;
       timer = setInterval(beat, options.heartbeatMs);
+      beat();
     },
     offline: async (timeoutMs) => {
       stop();

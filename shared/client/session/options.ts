@@ -86,6 +86,8 @@ export type SessionOptions = {
   readonly ownPosts?: boolean;
   /** Whether to appear in the roster. Default: true. */
   readonly presence?: boolean;
+  /** Stays out of the roster until the first `setPresence`, for an actor that needs time to start. Default: false. */
+  readonly deferPresence?: boolean;
   /** Default: retry forever with exponential backoff. */
   readonly reconnect?: ReconnectPolicy;
   readonly tls?: TlsOptions;

@@ -298,7 +298,10 @@ function buildSession(deps: SessionDeps): {
         },
       };
     },
-    setPresence: presence.set,
+    setPresence: (change) => {
+      presence.set(change);
+      if (options.presence !== false) presence.start();
+    },
     liveness,
     call,
     endpoints: createEndpointClient({
@@ -335,12 +338,12 @@ function buildSession(deps: SessionDeps): {
     }
     if (status.type !== "up") return;
     publisher.resend();
-    if (options.presence !== false) presence.beat();
+    presence.beat();
     consumers.reconnected();
     channels.up();
     for (const watch of watches) watch.up();
   };
-  if (options.presence !== false) presence.start();
+  if (options.presence !== false && options.deferPresence !== true) presence.start();
   return { session, handleStatus };
 }
 

@@ -4,6 +4,7 @@ import { pause } from "../../../../shared/async/wait.ts";
 import { managedAgent } from "../../../../shared/client/auth/managed-agent.ts";
 import { connect } from "../../../../shared/client/session/session.ts";
 import type { Session } from "../../../../shared/client/session/types.ts";
+import { isConcrete } from "../../../../shared/protocol/base/channels.ts";
 import { AgentFile } from "../files.ts";
 import { keyOf, readInbox } from "./intake.ts";
 import { requestOf, sendRefusal } from "./replies.ts";
@@ -13,20 +14,33 @@ import { type Request, type Store, openStore } from "./store.ts";
 const SILENCE_MS = 400;
 const MAX_READ_MS = 3000;
 const CONNECT_MS = 5000;
+const MAX_UNJOINED_POSTS = 500;
+
+export type Retirement = {
+  readonly why?: string | undefined;
+  /** For an agent that never started: the channels in which it may have been mentioned before it could join them. */
+  readonly unjoined?: { readonly channels: readonly string[]; readonly sinceMs: number } | undefined;
+};
 
 /**
  * Declines the messages that the runner saved as unread, then those still in the inbox. Role requests (`ask`) stay for
  * other holders. Best effort: retirement goes ahead even if a sender cannot be told.
  */
-export async function declineUnreadMessages(session: Session, { state, save }: Store): Promise<void> {
+export async function declineUnreadMessages(session: Session, store: Store, cause: Retirement = {}): Promise<void> {
+  const { state, save } = store;
+  const { why = "it was retired", unjoined } = cause;
   const notified = new Set(state.handled);
   const sends: Promise<void>[] = [];
   const notifySender = (key: string, request: Request | undefined): void => {
-    if (request !== undefined && !notified.has(key))
-      sends.push(sendRefusal(session, request, "it was retired").catch(ignore));
+    if (request !== undefined && !notified.has(key)) sends.push(sendRefusal(session, request, why).catch(ignore));
     notified.add(key);
   };
   for (const { key, request } of state.unread.splice(0)) notifySender(key, request);
+  for (const channel of unjoined?.channels.filter(isConcrete) ?? []) {
+    const range = { sinceMs: unjoined?.sinceMs ?? 0, limit: MAX_UNJOINED_POSTS };
+    const posts = await session.history(channel, range).catch(() => []);
+    for (const post of posts) notifySender(keyOf(post), requestOf(post, session.me));
+  }
   let isSilent = false;
   const stopReading = readInbox(
     session,
@@ -51,14 +65,14 @@ export async function declineUnreadMessages(session: Session, { state, save }: S
 const ignore = (): void => undefined;
 
 /**
- * Runs `declineUnreadMessages` on a new session, for an agent whose runner is gone. Call it before revoking the
+ * Runs `declineUnreadMessages` on a new session, for an agent whose runner is gone or was never ready. Call it before revoking the
  * agent's credential, which the session uses.
  */
-export async function notifyRetired(dir: string): Promise<void> {
+export async function notifyRetired(dir: string, cause?: Retirement): Promise<void> {
   const options = managedAgent(join(dir, AgentFile.Access));
   const session = await connect({ ...options, presence: false, signal: AbortSignal.timeout(CONNECT_MS) });
   try {
-    await declineUnreadMessages(session, openStore(dir));
+    await declineUnreadMessages(session, openStore(dir), cause);
   } finally {
     await session.close();
   }
