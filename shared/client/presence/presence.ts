@@ -56,7 +56,7 @@ export type PresenceWriter = {
   readonly record: () => Presence;
   /** Starts publishing, unless it has already started or stopped. */
   readonly start: () => void;
-  /** Publishes now, if started. Used after a reconnect, when the record may have expired. */
+  /** Publishes now. Used after a reconnect, when the record may have expired. */
   readonly beat: () => void;
   /** Stops the heartbeat and writes the final offline record. */
   readonly offline: (timeoutMs: number) => Promise<void>;
@@ -109,9 +109,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
       failing = true;
     }
   };
-  const beat = (): void => {
-    if (timer !== undefined) void write(record());
-  };
+  const beat = (): void => void write(record());
   const stop = (): void => {
     isStopped = true;
     clearInterval(timer);
@@ -124,7 +122,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
       const next = applyChange(state, change, now());
       assertValid({ card, ...next, ts: now() });
       state = next;
-      beat();
+      if (timer !== undefined) beat();
     },
     start: () => {
       if (timer !== undefined || isStopped) return;

@@ -176,6 +176,7 @@ function buildSession(deps: SessionDeps): {
     heartbeatMs: limits.heartbeatMs,
     now: Date.now,
   });
+  let isPresent = options.presence !== false && options.deferPresence !== true;
   const daemons = async () => (await reads.space()).settings.daemons;
   const consumers = createInboxConsumers({
     nc,
@@ -300,7 +301,8 @@ function buildSession(deps: SessionDeps): {
     },
     setPresence: (change) => {
       presence.set(change);
-      if (options.presence !== false) presence.start();
+      isPresent = options.presence !== false;
+      if (isPresent) presence.start();
     },
     liveness,
     call,
@@ -338,12 +340,12 @@ function buildSession(deps: SessionDeps): {
     }
     if (status.type !== "up") return;
     publisher.resend();
-    presence.beat();
+    if (isPresent) presence.beat();
     consumers.reconnected();
     channels.up();
     for (const watch of watches) watch.up();
   };
-  if (options.presence !== false && options.deferPresence !== true) presence.start();
+  if (isPresent) presence.start();
   return { session, handleStatus };
 }
 
