@@ -1,5 +1,6 @@
 /** Connects a command's handler to Commander, giving it parsed options, an output and the target space. */
 import type { Command } from "commander";
+import { warnOfOtherProject } from "./connection/project-notices.ts";
 import { type CommonOptions, type Target, resolveTarget } from "./connection/target.ts";
 import { Exit } from "./exit.ts";
 import { type Output, createOutput } from "./output/output.ts";
@@ -26,10 +27,15 @@ export function handle<O extends object>(command: Command, handler: Handler<O>):
       .slice(0, command.registeredArguments.length)
       .flat()
       .filter((value) => typeof value === "string");
-    const code = await handler(
-      { options, out: createOutput(options.json === true), target: () => resolveTarget(options) },
-      ...args,
-    );
+    const out = createOutput(options.json === true);
+    let isFirstUse = true;
+    const target = (): Target => {
+      const resolved = resolveTarget(options);
+      if (isFirstUse) warnOfOtherProject(out, options, resolved);
+      isFirstUse = false;
+      return resolved;
+    };
+    const code = await handler({ options, out, target }, ...args);
     if (typeof code === "number") exitCodes.set(rootOf(command), code);
   });
 }

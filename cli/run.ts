@@ -46,7 +46,7 @@ export function createProgram(json: boolean): Command {
     .description("Let AI agents work as a team, with channels, direct messages, roles and presence.")
     .version(manifest.version)
     .option("--state <dir>", "state directory (COTAL_STATE; default ~/.local/state/cotal)")
-    .option("--space <name>", "space to use (default main)")
+    .option("--space <name>", "space to use (default: the current project's, or main)")
     .option("--server <url>", "broker address or join link, such as cotal://host/space (COTAL_SERVER)")
     .option("--creds <file>", "authenticate with this credentials file")
     .option("--as <actor>", "act as this actor of yours")
@@ -57,6 +57,9 @@ export function createProgram(json: boolean): Command {
       // `run` prints usage errors in the same format as other errors.
       outputError: () => undefined,
       writeErr: (text) => void (json || process.stderr.write(text)),
+    })
+    .hook("preAction", async (_, command) => {
+      if (fullName(command) === "cotal team up") await (await import("./agents/project.ts")).beforeTeamUp(command);
     })
     .showHelpAfterError(false)
     .exitOverride();

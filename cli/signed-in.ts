@@ -5,8 +5,10 @@
  * const session = await connect({ servers: ["127.0.0.1:4222"], credentials: signedIn({ actor: "scout" }) });
  * ```
  */
+import { spaceOfDirectory } from "../launcher/project-spaces.ts";
 import { defaultState } from "../launcher/state-folder.ts";
 import type { UserCredentials } from "../shared/client/auth/identity.ts";
+import { exchangeUrl, readLogin } from "./auth/login-file.ts";
 import { userCredentials } from "./auth/sign-in.ts";
 import { DEFAULT_SPACE } from "./connection/target.ts";
 
@@ -14,13 +16,18 @@ import { DEFAULT_SPACE } from "./connection/target.ts";
 export type SignedInOptions = {
   /** Which of the signed-in user's actors to act as. */
   readonly actor: string;
-  /** Default: `main`. */
+  /** Defaults to the space of the current directory's project, as in the CLI, or `main`. */
   readonly space?: string;
   /** The state directory. Defaults to the one that the CLI uses. */
   readonly state?: string;
 };
 
 /** Returns credentials for `connect`. The stored login is read on each use, so a later `cotal login` takes effect. */
-export function signedIn({ actor, space = DEFAULT_SPACE, state }: SignedInOptions): UserCredentials {
-  return userCredentials({ state: state ?? defaultState(process.env), space }, actor);
+export function signedIn({ actor, space, state = defaultState(process.env) }: SignedInOptions): UserCredentials {
+  if (space !== undefined) return userCredentials({ state, space }, actor);
+  const main = { state, space: DEFAULT_SPACE };
+  const own = spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE;
+  // After a sign-in to a remote `main`, the program is not meant for a local space.
+  if (own === DEFAULT_SPACE || exchangeUrl(readLogin(main)) !== undefined) return userCredentials(main, actor);
+  return { ...userCredentials({ state, space: own }, actor), alternative: userCredentials(main, actor) };
 }

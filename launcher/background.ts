@@ -17,7 +17,7 @@ import { userDaemonSettings } from "./plane-settings.ts";
 export type BackgroundOptions = {
   /** Path of the state directory. */
   readonly state: string;
-  readonly space: string;
+  readonly space?: string | undefined;
   readonly port?: number | undefined;
   readonly auth?: AuthMode | undefined;
   readonly personas?: string | undefined;

@@ -1,6 +1,7 @@
 /** What the launcher does for managed agents: configures the manager, and stops agents that the manager could not. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { z } from "zod";
 import { ProcessIdentity, terminateProcess } from "../shared/daemon/process-identity.ts";
 import { parseJson } from "../shared/protocol/base/json.ts";
 import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
@@ -24,16 +25,31 @@ export function managerEnv(state: string, personas: string | undefined): Record<
     COTAL_MANAGER_DATA: planePaths(state).managed("{space}"),
     COTAL_MANAGER_EXCHANGE: planePaths(state).face("{space}"),
     COTAL_MANAGER_WORKSPACE: process.cwd(),
+    ...(process.env["COTAL_MANAGER_WORKSPACE"] ? {} : { COTAL_MANAGER_PROJECT: planePaths(state).project("{space}") }),
     ...userManagerSettings(),
     ...(personas === undefined ? {} : { COTAL_MANAGER_PERSONAS: personas }),
   };
 }
 
+const StoredAgent = z.object({ name: z.string(), cwd: z.string(), spawnedAt: z.number() });
+
+/** Lists the agents that this state directory's manager runs, or will run at its next start, newest first. */
+export function storedAgents(state: string, space: string): z.infer<typeof StoredAgent>[] {
+  return agentDirectories(state, space)
+    .flatMap(
+      (directory) => StoredAgent.safeParse(parseJson(readIfThere(join(directory, "agent.json")) ?? "")).data ?? [],
+    )
+    .toSorted((a, b) => b.spawnedAt - a.spawnedAt);
+}
+
+function agentDirectories(state: string, space: string): string[] {
+  const agents = join(planePaths(state).managed(space), "agents");
+  return existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : [];
+}
+
 /** Stops the runners of agents, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string): Promise<void> {
-  const directories = knownSpaces(state)
-    .map((space) => join(planePaths(state).managed(space), "agents"))
-    .flatMap((agents) => (existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : []));
+  const directories = knownSpaces(state).flatMap((space) => agentDirectories(state, space));
   await Promise.all(
     directories.map(async (directory) => {
       const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;

@@ -10,6 +10,7 @@ import { parseJson } from "../shared/protocol/base/json.ts";
 import { AuthMode } from "../shared/protocol/chat/space-settings.ts";
 import { writePrivate } from "../shared/trust/folder.ts";
 import { ProcessIdentity, isAlive } from "../shared/daemon/process-identity.ts";
+import { ManagerStart } from "./manager-start.ts";
 import { planePaths, readIfThere } from "./state-folder.ts";
 
 export const ChildRecord = z.looseObject({
@@ -34,6 +35,8 @@ export const PlaneRecord = z.looseObject({
   startedAt: z.string(),
   /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
   daemons: z.array(z.string()).optional(),
+  /** Missing if no manager runs, or if written by a version that had no projects. */
+  manager: ManagerStart.optional(),
   children: z.array(ChildRecord),
 });
 export type PlaneRecord = z.infer<typeof PlaneRecord>;
@@ -57,6 +60,11 @@ export function removePlane(state: string): void {
 export function runningPlane(state: string): PlaneRecord | undefined {
   const record = readPlane(state);
   return record !== undefined && isAlive(record.launcher) ? record : undefined;
+}
+
+/** Whether an earlier version started the manager, which then has one workspace for all spaces. */
+export function predatesProjects({ manager, daemons }: PlaneRecord): boolean {
+  return manager === undefined && daemons?.includes("manager") === true;
 }
 
 export function liveChildren(record: PlaneRecord): ChildRecord[] {

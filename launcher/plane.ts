@@ -27,17 +27,20 @@ import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, runningPlane, readPlane, removePlane } from "./plane-record.ts";
 import { terminateProcess, ownIdentity } from "../shared/daemon/process-identity.ts";
-import { LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
+import { DEFAULT_SPACE, LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";
 import { programPath } from "./program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
+import { managerStart } from "./manager-start.ts";
+import { assignProjects, spaceOfDirectory } from "./project-spaces.ts";
 import { renewUntilStopped, updateOtherSpaces } from "./renewal.ts";
 
 export type PlaneOptions = {
   /** Path of the state directory. */
   readonly state: string;
-  readonly space: string;
+  /** Defaults to the space of the current directory's project. */
+  readonly space?: string | undefined;
   /** Defaults to the saved port, or 4222. */
   readonly port?: number | undefined;
   /** Defaults to the saved mode, or `user`. */
@@ -101,20 +104,21 @@ export function alreadyRunningError(state: string): CotalError {
   const where = plane === undefined ? "" : ` at ${plane.server} (process ${plane.launcher.pid})`;
   return new CotalError(ErrorCode.AlreadyExists, `a space is already running in ${state}${where}`, {
     outcome: Outcome.NotExecuted,
-    next: "use it, stop it with cotal down, or choose another directory with --state",
+    next: "use it for this project with cotal up --detach, stop it with cotal down, or choose another directory with --state",
   });
 }
 
 async function bringUp(options: PlaneOptions, children: Supervised[], recorder: Recorder): Promise<PlaneInfo> {
   const { state, report, signal } = options;
   const startedAt = performance.now();
-  const space = spaceToken(options.space);
-  const { port, auth, spaces } = resolvePlaneSettings(state, space, options);
+  const requested = options.space === undefined ? undefined : spaceToken(options.space);
+  const { port, auth, spaces } = resolvePlaneSettings(state, requested ?? DEFAULT_SPACE, options);
   await assertPortFree(LOOPBACK, port);
   const server = `nats://${LOOPBACK}:${port}`;
   const timed = stepTimer(report);
   const isOpen = auth === "open";
   const daemons = daemonsFor(auth, options.without);
+  const manager = daemons.includes("manager") ? managerStart(options.personas) : undefined;
 
   const binary = findBroker(process.env);
   const version = await timed("trust", "keys and broker configuration", async () => {
@@ -122,6 +126,10 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     await initTrust(options, port, isOpen, found);
     return found;
   });
+  const space =
+    manager !== undefined && manager.workspace === undefined
+      ? assignProjects(state, manager.directory, requested)
+      : (requested ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE);
   recorder.begin({
     v: 1,
     phase: "starting",
@@ -133,6 +141,7 @@ async function bringUp(options: PlaneOptions, children: Supervised[], recorder: 
     brokerVersion: version,
     startedAt: new Date().toISOString(),
     daemons,
+    manager,
     children: [],
   });
   const startChild = async (name: string, launch: () => Promise<Child>): Promise<void> => {

@@ -1,16 +1,16 @@
 /** Finds the project that a directory belongs to. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { homedir } from "node:os";
-import { dirname, join, resolve, sep } from "node:path";
+import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 
 /** `.git` is a file in a submodule or a linked worktree. */
 const MARKERS = ["cotal.yaml", ".cotal", ".git"];
-const WORKTREES = `${sep}.cotal${sep}worktrees${sep}`;
+const WORKTREE = /\/\.cotal\/worktrees\/[^/]+/g;
 const STICKY = 0o1000;
 
 /**
  * Returns the real path of the nearest directory, from `directory` upwards, that has `cotal.yaml`, `.cotal` or `.git`.
- * An agent's worktree belongs to the project that contains it.
+ * A directory in an agent's worktree counts as the same directory in the repository that contains the worktree.
  */
 export function findProject(directory: string, home = homedir()): string | undefined {
   return searchPath(directory, home).find((folder) => MARKERS.some((name) => existsSync(join(folder, name))));
@@ -21,8 +21,9 @@ export function findProject(directory: string, home = homedir()): string | undef
  * home directory, the root or a shared directory such as `/tmp`, because they hold unrelated projects.
  */
 export function searchPath(directory: string, home = homedir()): string[] {
-  const [start = sep] = `${realPath(directory)}${sep}`.split(WORKTREES);
-  const folders = ancestors(resolve(sep, start));
+  // The current directory may have been deleted.
+  if (!isAbsolute(directory) && !hasCurrentDirectory()) return [];
+  const folders = ancestors(resolve(sep, realPath(directory).replaceAll(WORKTREE, "")));
   const realHome = realPath(home);
   const end = folders.findIndex((folder) => folder === realHome || folder === sep || isShared(folder));
   return folders.slice(0, Math.max(end, 1));
@@ -36,6 +37,14 @@ export function ancestors(path: string): string[] {
 /** Follows links. A path that does not exist is only made absolute. */
 export function realPath(path: string): string {
   return existsSync(path) ? realpathSync.native(path) : resolve(path);
+}
+
+function hasCurrentDirectory(): boolean {
+  try {
+    return realpathSync.native(".") !== "";
+  } catch {
+    return false;
+  }
 }
 
 function isShared(folder: string): boolean {

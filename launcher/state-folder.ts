@@ -3,6 +3,7 @@
  *
  * - `broker/`: the broker's configuration, accounts and store
  * - `trust/`, `spaces/`: keys and credentials (shared/trust/folder.ts)
+ * - `spaces/NAME/project.json`: the project in which the space's agents work (`project-spaces.ts`)
  * - `plane.json`: the saved port and auth mode
  * - `run/`: a second `plane.json`, which lists the running broker and daemons (`plane-record.ts`), and the token
  *   exchange files, which are secret and have mode 0600
@@ -21,6 +22,7 @@ import { trustPaths, writePrivate } from "../shared/trust/folder.ts";
 import { sweepStaged } from "../shared/trust/staged-file.ts";
 
 export const DEFAULT_PORT = 4222;
+export const DEFAULT_SPACE = "main";
 export const LOOPBACK = "127.0.0.1";
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -46,6 +48,7 @@ export function planePaths(state: string) {
     /** The manager's data directory, and in it the personas that `cotal team up` installs. */
     managed: (space: string) => join(state, "spaces", space, "managed"),
     installedPersonas: (space: string) => join(state, "spaces", space, "managed", "personas"),
+    project: (space: string) => join(state, "spaces", space, "project.json"),
     /** The data directory of `cotal manager`. */
     remoteManager: (space: string, name: string) => join(state, "spaces", space, "remote", name),
     /** The port and auth mode chosen at the first start. */

@@ -1,6 +1,7 @@
 /** Opens a session for a command that works with managed agents. */
 import { agentsOf } from "../../shared/client/agents/agents.ts";
 import type { Agents } from "../../shared/client/agents/types.ts";
+import type { Session } from "../../shared/client/session/types.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
 import { requireUserAuth } from "../connection/target.ts";
@@ -8,8 +9,11 @@ import { Exit } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import type { Invocation } from "../program.ts";
 
-export async function withAgents<T>(invocation: Invocation<object>, run: (agents: Agents) => Promise<T>): Promise<T> {
-  return withSession(await agentSessionOptions(invocation), (session) => run(agentsOf(session)));
+export async function withAgents<T>(
+  invocation: Invocation<object>,
+  run: (agents: Agents, session: Session) => Promise<T>,
+): Promise<T> {
+  return withSession(await agentSessionOptions(invocation), (session) => run(agentsOf(session), session));
 }
 
 export async function agentSessionOptions(invocation: Invocation<object>): Promise<CliSessionOptions> {

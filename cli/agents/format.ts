@@ -1,10 +1,10 @@
 /** Formats managed agents for output. */
 import type { AgentInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import type { Item } from "../output/output.ts";
-import { oneLine, tableWithHeader } from "../output/text.ts";
+import type { Item, Output } from "../output/output.ts";
+import { indented, oneLine, tableWithHeader } from "../output/text.ts";
 import { formatAge, withIsoTimestamps } from "../output/time.ts";
 
-const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "age", "detail"];
+const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "age"];
 
 export function agentItem(agent: AgentInfo): Item {
   const ended = agent.ended && withIsoTimestamps(agent.ended, "at");
@@ -19,11 +19,17 @@ export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): s
     oneLine(agent.agent),
     ...[agent.pid, agent.restarts, agent.turns, agent.tokens].map((value) => String(value ?? "-")),
     formatAge(Date.now() - agent.spawnedAt),
-    oneLine(agent.detail ?? describeEnd(agent) ?? ""),
   ]);
   return tableWithHeader(HEADER, rows);
 }
 
+/** Returns the agent's complete `detail`, or how it ended. A table column would push it off the screen. */
+export function detailLines(out: Output, agent: AgentInfo, name = agent.name): string[] {
+  const detail = agent.detail ?? describeEnd(agent);
+  if (detail === undefined) return [];
+  return [out.style(agent.detail === undefined ? "dim" : "yellow", `${name}: ${indented(detail, 2)}`)];
+}
+
 function describeEnd({ ended, owner }: AgentInfo): string | undefined {
-  return ended && `by ${ended.by.replace(`${owner}.`, "")}: ${ended.reason}`;
+  return ended && `ended by ${ended.by.replace(`${owner}.`, "")}: ${ended.reason}`;
 }

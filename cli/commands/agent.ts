@@ -2,9 +2,11 @@
 import type { Command } from "commander";
 import type { ControlAction } from "../../shared/protocol/api/manager-shapes.ts";
 import { reportUnreachable, withAgents } from "../agents/connect.ts";
-import { agentItem, agentTable } from "../agents/format.ts";
+import { agentItem, agentTable, detailLines } from "../agents/format.ts";
+import { localDirectories, workspaceOf } from "../agents/project.ts";
 import { type Exit, wholeNumber } from "../exit.ts";
 import { logLine } from "../agents/log-line.ts";
+import { oneLine } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 
 type PsOptions = { readonly all?: boolean; readonly allOwners?: boolean };
@@ -22,11 +24,21 @@ export function registerPs(program: Command): void {
 async function ps(invocation: Invocation<PsOptions>): Promise<Exit> {
   const { options, out } = invocation;
   const { all = false, allOwners = false } = options;
-  const listing = await withAgents(invocation, (agents) => agents.list({ ended: true, allOwners }));
+  const target = invocation.target();
+  const [listing, project] = await withAgents(invocation, (agents, session) =>
+    Promise.all([agents.list({ ended: true, allOwners }), workspaceOf(target, session)]),
+  );
   const running = listing.agents.filter(({ ended, state }) => ended === undefined || state === "stopping");
   const shown = all ? listing.agents : running;
-  for (const agent of shown) out.item(agentItem(agent));
-  out.lines(...agentTable(shown, allOwners));
+  const directoryOf = localDirectories(target);
+  for (const agent of shown) out.item({ ...agentItem(agent), project, directory: directoryOf(agent) });
+  const details = shown.flatMap((agent) => {
+    const [name, directory = project] = [allOwners ? `${agent.owner}.${agent.name}` : agent.name, directoryOf(agent)];
+    const place = directory === project ? [] : [oneLine(`${name}: works in ${directory}`)];
+    return [...place, ...detailLines(out, agent, name)];
+  });
+  if (project !== undefined) out.lines(`Project ${oneLine(project)} (space ${target.space})`);
+  out.lines(...agentTable(shown, allOwners), ...(details.length === 0 ? [] : ["", ...details]));
   if (shown.length + listing.unreachable.length === 0) out.lines("No agents are running. Start one with cotal spawn.");
   // Agents are sorted by age, so the map keeps the latest of each name.
   for (const { name, state } of new Map(listing.agents.map((agent) => [agent.name, agent])).values()) {

@@ -2,14 +2,23 @@
 import type { Command } from "commander";
 import { stopPlane } from "../../launcher/control.ts";
 import { type Invocation, handle } from "../program.ts";
+import { listProjects, projectTable } from "../connection/project-notices.ts";
 import { stateOf } from "../connection/target.ts";
 
 export function registerDown(program: Command): void {
-  handle(program.command("down").description("Stop the space running on this machine."), down);
+  handle(program.command("down").description("Stop the spaces of every project on this machine."), down);
 }
 
 async function down({ options, out }: Invocation<object>): Promise<void> {
   const state = stateOf(options);
   const wasRunning = await stopPlane(state);
-  out.item({ kind: "stopped", state, ran: wasRunning }, wasRunning ? "Stopped." : `No space was running in ${state}.`);
+  const projects = wasRunning ? listProjects(state) : [];
+  const stopped =
+    projects.length > 1
+      ? ["Stopped the spaces of every project. Their agents return at the next cotal up.", ...projectTable(projects)]
+      : ["Stopped."];
+  out.item(
+    { kind: "stopped", state, ran: wasRunning, ...(projects.length === 0 ? {} : { projects }) },
+    ...(wasRunning ? stopped : [`No space was running in ${state}.`]),
+  );
 }

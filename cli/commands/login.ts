@@ -10,7 +10,7 @@ import { type Invocation, handle } from "../program.ts";
 import { OWN_ACTOR, exchangeAt, exchangeOnce, isOwnSpace, isUserSpace, noSignInError } from "../auth/sign-in.ts";
 import { issuerAddress } from "../oidc/address.ts";
 import { type ProviderFlags, selectProvider } from "../oidc/select-provider.ts";
-import type { Target } from "../connection/target.ts";
+import { DEFAULT_SPACE, type Target, choosesSpace, resolveTarget } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
 
@@ -47,7 +47,9 @@ export function registerLogin(program: Command): void {
 }
 
 async function signIn({ options, out, target: getTarget }: Invocation<LoginOptions>): Promise<void> {
-  const target = getTarget();
+  // A remote space is not the current project's.
+  const isRemote = options.exchange !== undefined && !choosesSpace(options);
+  const target = isRemote ? resolveTarget({ ...options, space: DEFAULT_SPACE }) : getTarget();
   validateUrls(options);
   const exchange = options.exchange ?? storedExchange(target);
   if (exchange === undefined && !isUserSpace(target)) throw noSignInError(target);

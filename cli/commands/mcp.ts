@@ -2,6 +2,7 @@
 import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { projectSpaces } from "../../launcher/project-spaces.ts";
 import { stopSignals } from "../../launcher/stop-signals.ts";
 import { roleDurable } from "../../shared/protocol/base/names.ts";
 import { OPEN_OWNER, principal } from "../../shared/protocol/base/principals.ts";
@@ -84,18 +85,23 @@ function validateOptions({ as, creds, role }: McpOptions, { auth }: Target): voi
 }
 
 /** Builds the command that an MCP client runs. Paths are absolute, as the client's directory and PATH are unknown. */
-function serverCommand({ as, creds, role, server }: McpOptions, target: Target): ServerCommand {
+function serverCommand(
+  { as, creds, role, server, space }: Invocation<McpOptions>["options"],
+  target: Target,
+): ServerCommand {
   if (target.secret !== undefined) {
     throw new UsageError("the join link contains a secret, which would be visible in the process list", {
       next: "print the configuration without the link, and set COTAL_SERVER in the client's environment for this server",
     });
   }
+  // Without --space, a client that runs in another project would use that project's space.
+  const hasOtherProjects = !target.hasExplicitServer && projectSpaces(target.state).length > 1;
   const flags = {
     as,
     creds: creds === undefined ? undefined : resolve(creds),
     role,
     state: resolve(target.state),
-    space: target.space === DEFAULT_SPACE ? undefined : target.space,
+    space: target.space === DEFAULT_SPACE && space === undefined && !hasOtherProjects ? undefined : target.space,
     server: target.hasExplicitServer ? (server ?? target.server) : undefined,
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]));

@@ -2,6 +2,8 @@
 import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
+import { recordProject, spaceOfDirectory } from "../../launcher/project-spaces.ts";
+import { findProject } from "../../launcher/project.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { assertHasLetterOrDigit } from "../../shared/protocol/base/channels.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
@@ -13,7 +15,7 @@ import { type CommandClient, withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { waitForSpace } from "../connection/wait-for-space.ts";
-import type { Target } from "../connection/target.ts";
+import { type Target, resolveTarget } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
@@ -33,13 +35,13 @@ export function registerSpace(program: Command): void {
   handle(space.command("show").description("Show the space's settings."), showSpace);
 }
 
-async function addSpace({ options, out, target: getTarget }: Invocation<AddOptions>, name = ""): Promise<void> {
+async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Promise<void> {
   const space = argument(() => spaceToken(name));
   if (space !== name) {
     const message = `Using ${space} for ${oneLine(name)}: space names contain only letters, digits, _ and -`;
     out.notice({ kind: "notice", about: "renamed", message }, message);
   }
-  const target = { ...getTarget(), space };
+  const target = { ...resolveTarget(options), space };
   const auth = options.open === true ? "open" : (options.auth ?? target.auth ?? "user");
   // Without --auth, an existing space keeps its mode.
   const isNew = storedAuthMode(target.state, space) === undefined;
@@ -49,10 +51,19 @@ async function addSpace({ options, out, target: getTarget }: Invocation<AddOptio
   if (runningPlane(target.state) === undefined && !target.hasExplicitServer) {
     throw notExecuted(ErrorCode.Unavailable, `no space is running in ${target.state}`, "start it with cotal up");
   }
+  if (isNew) recordCurrentProject(target);
   await runTrust(TrustCommand.Space, { state: target.state, space, server: target.server, ...authField });
   out.note(`Created accounts and keys for ${space}.`);
   const settings = await waitForSpace(target);
   printSettings(out, settings);
+}
+
+/** Makes the new space's agents work in the current project. Its commands still need `--space`. */
+function recordCurrentProject({ state, space, server }: Target): void {
+  const plane = runningPlane(state);
+  if (plane?.server !== server || plane.manager === undefined || plane.manager.workspace !== undefined) return;
+  const project = findProject(".") ?? spaceOfDirectory(state, ".")?.record.directory;
+  if (project !== undefined) recordProject(state, space, project, { isDefault: false });
 }
 
 /** Throws if this broker cannot host a space with the given auth mode. */

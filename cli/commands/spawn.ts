@@ -2,7 +2,10 @@
 import type { Command } from "commander";
 import type { DespawnArgs, SpawnArgs } from "../../shared/protocol/api/manager-shapes.ts";
 import { withAgents } from "../agents/connect.ts";
-import { agentItem } from "../agents/format.ts";
+import { agentItem, detailLines } from "../agents/format.ts";
+import { checkedWorkspace, localDirectories } from "../agents/project.ts";
+import { localWorkspace } from "../connection/project-notices.ts";
+import { enterProject } from "../connection/project-space.ts";
 import { parseCommaList } from "../exit.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { examples } from "../output/help.ts";
@@ -35,16 +38,28 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   const { name, role, model, variant, worktree, on, id, resume } = options;
   const join = options.join?.map((channel) => patternArgument(out, channel));
   const args = { persona, name, role, model, variant, join, worktree, on };
-  const agent = await withAgents(invocation, async (agents) => {
+  await enterProject(options, out);
+  const target = invocation.target();
+  const { agent, project } = await withAgents(invocation, async (agents, session) => {
+    const workspace = await checkedWorkspace(invocation, target, session);
     // Besides fetching warnings, this lookup fails at once if no manager is running. A spawn would wait for one.
     const { personas } = await agents.personas(persona);
     out.note(...personas.flatMap(({ warnings }) => warnings).map((warning) => `Warning: ${oneLine(warning)}`));
     const resumed = resume === undefined ? {} : await sendTranscript(invocation, resume, on);
-    return agents.spawn({ ...args, ...resumed }, id === undefined ? {} : { goalId: id });
+    const spawned = await agents.spawn({ ...args, ...resumed }, id === undefined ? {} : { goalId: id });
+    return { agent: spawned, project: workspace };
   });
-  out.item(agentItem(agent), `Started ${agent.name} (${oneLine(agent.agent)}).`);
-  if (agent.detail !== undefined) out.note(oneLine(agent.detail));
-  out.note(`Message it with: cotal dm ${agent.name} 'hello'`);
+  const directory = localDirectories(target)(agent);
+  // Another manager has a workspace of its own.
+  const isElsewhere = directory === undefined && localWorkspace(target) !== undefined;
+  const place = isElsewhere ? `on manager ${agent.manager}` : (directory ?? project) && `in ${directory ?? project}`;
+  out.item(
+    { ...agentItem(agent), project: isElsewhere ? undefined : project, directory },
+    oneLine(`Started ${agent.name} (${agent.agent})${place === undefined ? "" : ` ${place}`}.`),
+    ...detailLines(out, agent),
+  );
+  const spaceFlag = options.space === undefined ? "" : ` --space ${target.space}`;
+  out.note(`Message it with: cotal dm ${agent.name} 'hello'${spaceFlag}`);
 }
 
 export function registerDespawn(program: Command): void {

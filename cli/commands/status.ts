@@ -1,6 +1,7 @@
 /** `cotal status`: shows the health of the local broker and services. */
 import type { Command } from "commander";
 import { type ChildStatus, type PlaneStatus, planeStatus } from "../../launcher/control.ts";
+import { projectOf, spaceOfDirectory } from "../../launcher/project-spaces.ts";
 import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { Plane } from "../../shared/protocol/base/subjects.ts";
 import type { LivenessGrade, ResponderState } from "../../shared/protocol/chat/liveness.ts";
@@ -8,6 +9,7 @@ import { Exit } from "../exit.ts";
 import type { Item, Output } from "../output/output.ts";
 import { planeLiveness } from "../doctor/plane-liveness.ts";
 import { type Invocation, handle } from "../program.ts";
+import { listProjects, projectTable } from "../connection/project-notices.ts";
 import { stateOf } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
 
@@ -30,11 +32,23 @@ export function registerStatus(program: Command): void {
 
 async function status({ options, out }: Invocation<object>): Promise<Exit> {
   const state = stateOf(options);
-  const launcher = await planeStatus(state);
+  const launcher = inCurrentSpace(state, await planeStatus(state));
   const delivery = await probeDelivery(state, launcher);
-  out.item(toJson(state, launcher, delivery), ...toLines(out, state, launcher, delivery));
+  const projects = launcher.kind === "running" ? listProjects(state) : [];
+  out.item(
+    { ...toJson(state, launcher, delivery), ...(projects.length === 0 ? {} : { projects }) },
+    ...toLines(out, state, launcher, delivery),
+    ...(projects.length === 0 ? [] : ["", "Spaces and their projects:", ...projectTable(projects)]),
+  );
   if (launcher.kind !== "running") return Exit.Unreachable;
   return launcher.children.every(({ health }) => health === "ok") ? Exit.Done : Exit.Refused;
+}
+
+/** The launcher's record names the space that it was started for, which may be another project's. */
+function inCurrentSpace(state: string, launcher: PlaneStatus): PlaneStatus {
+  if (launcher.kind !== "running" || projectOf(state, launcher.record.space)?.isDefault !== true) return launcher;
+  const space = spaceOfDirectory(state, ".")?.space ?? launcher.record.space;
+  return { ...launcher, record: { ...launcher.record, space } };
 }
 
 /** Asks whether the delivery service responds. Skipped in an open space, which has no durable delivery. */

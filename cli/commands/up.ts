@@ -1,22 +1,31 @@
 /** `cotal up`: starts a local broker and services, in the foreground or background. */
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
+import { ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
 import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { OPTIONAL_DAEMONS } from "../../shared/trust/daemons.ts";
-import { startInBackground } from "../../launcher/background.ts";
-import type { PlaneEvent, PlaneInfo } from "../../launcher/events.ts";
-import { runningPlane } from "../../launcher/plane-record.ts";
+import { type BackgroundOptions, startInBackground } from "../../launcher/background.ts";
+import type { PlaneEvent, PlaneInfo, Report } from "../../launcher/events.ts";
+import { isLocked } from "../../launcher/lock.ts";
+import { predatesProjects, runningPlane } from "../../launcher/plane-record.ts";
 import { alreadyRunningError } from "../../launcher/plane.ts";
+import { spaceOfDirectory } from "../../launcher/project-spaces.ts";
 import { runPlane } from "../../launcher/run-plane.ts";
-import { defaultState } from "../../launcher/state-folder.ts";
+import { defaultState, knownSpaces } from "../../launcher/state-folder.ts";
 import { UsageError, wholeNumber } from "../exit.ts";
 import { type Output, outputFailureSignal } from "../output/output.ts";
 import { ownCommand, shellQuote } from "../own-command.ts";
 import { type Invocation, handle } from "../program.ts";
+import { localWorkspace, noteOtherWorkspace, warn } from "../connection/project-notices.ts";
+import { addProjectSpace, warnOfEarlierAgents, warnOfUnusedSettings } from "../connection/project-space.ts";
 import { DEFAULT_SPACE, spaceOf, stateOf } from "../connection/target.ts";
 import { oneLine } from "../output/text.ts";
 import { examples } from "../output/help.ts";
+
+/** How long to wait for another `cotal up` that is still starting the services. */
+const JOIN_TIMEOUT_MS = 60_000;
 
 type UpOptions = {
   readonly port?: number;
@@ -30,7 +39,9 @@ type UpOptions = {
 export function registerUp(program: Command): void {
   const command = program
     .command("up")
-    .description("Start a space on this machine. The port and auth mode are remembered for the next start.")
+    .description(
+      "Start the current project's space on this machine. The port and auth mode are remembered for the next start.",
+    )
     .addHelpText("after", examples("up", "up --detach --auth static --port 4333"))
     .option("--port <n>", "broker port (default: 4222)", wholeNumber("--port", 1, 65_535))
     .addOption(new Option("--auth <mode>", "authentication mode (default: user)").choices(AuthMode.options))
@@ -53,7 +64,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
   }
   const launchOptions = {
     state: stateOf(options),
-    space: spaceOf(options),
+    space: options.space === undefined ? undefined : spaceOf(options),
     port: options.port,
     auth: parseAuthMode(options),
     without: options.without,
@@ -65,8 +76,8 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     printEvent(out, event);
   };
   if (options.detach === true) {
-    const details = findRunning(launchOptions) ?? (await startInBackground(launchOptions, report));
-    printReady(out, details, steps, true);
+    const started = await startUnlessRunning(launchOptions, report);
+    printReady(out, started ?? (await joinRunning(launchOptions, out)), steps, true);
     return;
   }
   // A closed terminal or pipe must stop the child processes cleanly instead of exiting at once.
@@ -99,28 +110,46 @@ function parseAuthMode({ auth, open }: UpOptions): AuthMode | undefined {
   return "open";
 }
 
-/** Makes `--detach` idempotent: returns the running space if it matches the options, and throws if it does not. */
-function findRunning(launchOptions: Parameters<typeof startInBackground>[0]): PlaneInfo | undefined {
-  const plane = runningPlane(launchOptions.state);
-  if (plane === undefined) return undefined;
-  const matches =
-    plane.phase === "ready" &&
-    (launchOptions.port === undefined || launchOptions.port === plane.port) &&
-    (launchOptions.auth === undefined || launchOptions.auth === plane.auth) &&
-    launchOptions.space === plane.space;
-  if (!matches) throw alreadyRunningError(launchOptions.state);
-  return {
-    server: plane.server,
-    port: plane.port,
-    space: plane.space,
-    auth: plane.auth,
-    state: launchOptions.state,
-    ms: 0,
-  };
+/** Returns `undefined` if another launcher is running, which may have started at the same time. */
+async function startUnlessRunning(launch: BackgroundOptions, report: Report): Promise<PlaneInfo | undefined> {
+  if (runningPlane(launch.state) !== undefined) return undefined;
+  try {
+    return await startInBackground(launch, report);
+  } catch (thrown) {
+    if (toCotalError(thrown).code === ErrorCode.AlreadyExists && (await isLocked(launch.state))) return undefined;
+    throw thrown;
+  }
+}
+
+/** Makes `--detach` idempotent: adds the project's space to a running broker, or throws if the options differ. */
+async function joinRunning({ state, port, auth, space, personas }: BackgroundOptions, out: Output): Promise<PlaneInfo> {
+  const startedAt = performance.now();
+  let plane = runningPlane(state);
+  while (plane === undefined ? await isLocked(state) : plane.phase === "starting") {
+    if (performance.now() - startedAt > JOIN_TIMEOUT_MS) break;
+    await sleep(100);
+    plane = runningPlane(state);
+  }
+  if (plane?.phase !== "ready" || (port ?? plane.port) !== plane.port || (auth ?? plane.auth) !== plane.auth) {
+    throw alreadyRunningError(state);
+  }
+  const isAdded = space === undefined && (await addProjectSpace(state, out));
+  const selected = space ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE;
+  if (selected !== plane.space && !knownSpaces(state).includes(selected)) throw alreadyRunningError(state);
+  warnOfUnusedSettings(out, state, personas);
+  if (predatesProjects(plane)) {
+    const message = "an earlier version started the space, so its agents work where that cotal up was run";
+    warn(out, message, "run cotal down and cotal up to give each project a space");
+  }
+  const ms = isAdded ? Math.round(performance.now() - startedAt) : 0;
+  return { server: plane.server, port: plane.port, space: selected, auth: plane.auth, state, ms };
 }
 
 function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[], detached: boolean): void {
   const { server, port, space, auth, state, ms } = details;
+  const project = localWorkspace(details);
+  const personas = runningPlane(state)?.manager?.personas;
+  const isDefault = space === DEFAULT_SPACE && (spaceOfDirectory(state, ".")?.space ?? space) === space;
   const item = {
     kind: "ready",
     server,
@@ -128,17 +157,18 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     space,
     auth,
     state,
+    project,
     ms,
     steps: steps.flatMap((event) => (event.kind === "step" ? [{ step: event.step, ms: event.ms }] : [])),
   };
   const targetFlags = [
     // Compare with the default that applies without COTAL_STATE, because another terminal may not have it set.
     ...(state === defaultState({ ...process.env, COTAL_STATE: "" }) ? [] : ["--state", shellQuote(state)]),
-    ...(space === DEFAULT_SPACE ? [] : ["--space", space]),
+    ...(isDefault ? [] : ["--space", space]),
   ];
   const commandLine = (...words: string[]): string =>
     out.style("cyan", [ownCommand(), ...words, ...targetFlags].join(" "));
-  // `findRunning` reports a start-up time of 0.
+  // `joinRunning` reports a start-up time of 0.
   const status = ms === 0 ? "is already running" : `is ready after ${(ms / 1000).toFixed(1)} s`;
   out.item(
     item,
@@ -150,6 +180,8 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     `  ${commandLine("tail", "--as bob")}`,
     `  ${commandLine("send", "'#general'", "'hello bob'", "--as alice")}`,
     "",
+    ...(project === undefined ? [] : [`project  ${oneLine(project)}`]),
+    ...(personas === undefined ? [] : [`personas ${oneLine(personas)}`]),
     `address  ${server}`,
     `auth     ${auth}`,
     `state    ${state}`,
@@ -157,6 +189,9 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     detached ? `stop     ${commandLine("down")}` : `stop     Ctrl-C here`,
     "",
   );
+  if (project === undefined) return;
+  noteOtherWorkspace(out, space, project);
+  warnOfEarlierAgents(out, state, space);
 }
 
 const WARNINGS: Readonly<Partial<Record<AuthMode, string>>> = {

@@ -1,5 +1,6 @@
 /**
- * Resolves a command's space and server from its options, a join link, or the state directory.
+ * Resolves a command's space and server from its options, a join link, or the state directory. By default, the space is
+ * that of the current directory's project.
  *
  * A join link's secret is stored separately from the address and is never printed (§10).
  */
@@ -8,8 +9,10 @@ import { type LinkSecret, parseJoinLink } from "../../shared/protocol/chat/join-
 import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
+import { readCredsFile } from "../../shared/trust/creds.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
-import { DEFAULT_PORT, LOOPBACK, defaultState, readSavedSettings } from "../../launcher/state-folder.ts";
+import { spaceOfDirectory } from "../../launcher/project-spaces.ts";
+import { DEFAULT_PORT, DEFAULT_SPACE, LOOPBACK, defaultState, readSavedSettings } from "../../launcher/state-folder.ts";
 import { UsageError, argument } from "../exit.ts";
 
 /** Options that every command takes. */
@@ -37,7 +40,7 @@ export type Target = {
   readonly channels: readonly string[];
 };
 
-export const DEFAULT_SPACE = "main";
+export { DEFAULT_SPACE };
 
 export function stateOf(options: CommonOptions): string {
   return options.state === undefined ? defaultState(process.env) : resolve(options.state);
@@ -47,6 +50,20 @@ export function spaceOf(options: CommonOptions): string {
   return argument(() => spaceToken(options.space ?? DEFAULT_SPACE));
 }
 
+/** Whether the options decide the space, so that a project gets no space of its own. */
+export function choosesSpace({ space, server, creds }: CommonOptions): boolean {
+  return (space ?? server ?? creds ?? serverOf(process.env)) !== undefined;
+}
+
+function localSpace(state: string, options: CommonOptions): string {
+  const space = options.space === undefined ? spaceOfDirectory(state, ".")?.space : undefined;
+  if (space === undefined || space === DEFAULT_SPACE) return spaceOf(options);
+  // A credential for the default space needs no --space in any project.
+  return options.creds !== undefined && readCredsFile(options.creds).view.space === DEFAULT_SPACE
+    ? DEFAULT_SPACE
+    : space;
+}
+
 export function resolveTarget(options: CommonOptions): Target {
   const state = stateOf(options);
   const address = options.server ?? serverOf(process.env);
@@ -54,7 +71,7 @@ export function resolveTarget(options: CommonOptions): Target {
     const auth = readSavedSettings(state)?.auth;
     return {
       state,
-      space: spaceOf(options),
+      space: localSpace(state, options),
       server: localServer(state),
       hasExplicitServer: false,
       channels: [],

@@ -21,6 +21,12 @@ const SETTINGS = {
     doc: "The agents' working directory. `{space}` is replaced by the space's name, as in the manager's other paths.",
     example: "/srv/{space}",
   }),
+  project: setting<string | undefined>({
+    env: "COTAL_MANAGER_PROJECT",
+    schema: line.optional(),
+    doc: "The file in which `cotal up` records a space's project. If it exists, that project is the space's workspace.",
+    example: "/state/spaces/{space}/project.json",
+  }),
   personas: setting({
     env: "COTAL_MANAGER_PERSONAS",
     schema: line,

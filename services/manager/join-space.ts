@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { resolve } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
+import { readProjectRecord } from "../../shared/agents/project-record.ts";
 import { type Checkpoints, createCheckpoints } from "../../shared/client/checkpoints/checkpoints.ts";
 import { callOn } from "../../shared/client/rpc/caller.ts";
 import { type RequestTransport, createTransport } from "../../shared/client/rpc/transport.ts";
@@ -79,7 +80,9 @@ export async function joinSpace(
 /** Fills in the placeholders `{space}` and `{port}`, and makes the paths absolute. */
 export function settingsFor(space: string, settingsTemplate: ManagerSettings): ManagerSettings {
   const fill = (template: string): string => template.replaceAll("{space}", space);
-  const workspace = resolve(fill(settingsTemplate.workspace));
+  const project =
+    settingsTemplate.project === undefined ? undefined : readProjectRecord(fill(settingsTemplate.project));
+  const workspace = project?.directory ?? resolve(fill(settingsTemplate.workspace));
   const personas = resolve(workspace, fill(settingsTemplate.personas));
   // The port of this space's loopback exchange.
   const port = FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);

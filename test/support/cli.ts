@@ -44,6 +44,7 @@ export type Running = {
 
 export type CliOptions = {
   readonly node?: string;
+  readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   /** Its own process group, as a terminal's foreground job has. */
   readonly group?: boolean;
@@ -59,6 +60,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
   const child = execa(options.node ?? process.execPath, [program, ...args], {
     ...(options.input === undefined ? { stdin: "ignore" } : { input: options.input }),
     detached: options.group === true,
+    cwd: options.cwd ?? process.cwd(),
     env: { ...cleanEnv(), ...timingsEnv(process.env), ...options.env },
     extendEnv: false,
     buffer: false,

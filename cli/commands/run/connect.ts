@@ -1,10 +1,13 @@
 /** Connects a command to the workflow host. */
 import { runsOf } from "../../../shared/client/runs/runs.ts";
 import type { Runs } from "../../../shared/client/runs/types.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
+import { checkedWorkspace } from "../../agents/project.ts";
 import { memberCredentials } from "../../auth/identity.ts";
 import { operatorCredentials, withClient } from "../../connection/operator.ts";
 import { withSession } from "../../connection/session.ts";
 import { requireUserAuth } from "../../connection/target.ts";
+import { oneLine } from "../../output/text.ts";
 import type { Invocation } from "../../program.ts";
 
 export type OperatorFlag = { readonly operator?: boolean };
@@ -13,13 +16,27 @@ export const OPERATOR_OPTION = ["--operator", "act as the space's operator, on t
 
 export async function withRuns<T>(
   invocation: Invocation<object & OperatorFlag>,
-  use: (runs: Runs) => Promise<T>,
+  use: (runs: Runs, caller: Pick<Session, "call">) => Promise<T>,
 ): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
   requireUserAuth(target, "workflows", "try the program with cotal run simulate");
   if (options.operator === true)
-    return withClient(target, operatorCredentials(target), (client) => use(runsOf(client)));
+    return withClient(target, operatorCredentials(target), (client) => use(runsOf(client), client));
   const credentials = await memberCredentials(target, options, out);
-  return withSession({ target, credentials, out, isLongRunning: false }, (session) => use(runsOf(session)));
+  return withSession({ target, credentials, out, isLongRunning: false }, (session) => use(runsOf(session), session));
 }
+
+/** Like `withRuns`, for a command that starts runs. `project` is where their agents will work, if it is known. */
+export async function withProjectRuns<T>(
+  invocation: Invocation<object>,
+  use: (runs: Runs, project: string | undefined) => Promise<T>,
+): Promise<T> {
+  return withRuns(invocation, async (runs, caller) =>
+    use(runs, await checkedWorkspace(invocation, invocation.target(), caller)),
+  );
+}
+
+/** Returns text such as ` in /home/me/app`, to end a sentence with. */
+export const inProject = (project: string | undefined): string =>
+  project === undefined ? "" : ` in ${oneLine(project)}`;

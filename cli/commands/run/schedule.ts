@@ -3,6 +3,7 @@ import { basename, parse } from "node:path";
 import type { Command } from "commander";
 import { sanitizeToken } from "../../../shared/protocol/base/channels.ts";
 import type { Schedule } from "../../../shared/protocol/run/shapes.ts";
+import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
 import { examples } from "../../output/help.ts";
@@ -10,7 +11,7 @@ import type { Item } from "../../output/output.ts";
 import { oneLine, tableWithHeader } from "../../output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRuns } from "./connect.ts";
 import { loadProgram } from "./program-file.ts";
 import { INPUT_OPTION } from "./start.ts";
 
@@ -53,10 +54,14 @@ async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit>
   if (program === undefined) return Exit.Refused;
   const schedule = options.name ?? sanitizeToken(parse(file).name);
   const args = { schedule, source: program.source, name: basename(file), input, cron, timeZone, overlap };
-  const saved = await withRuns(invocation, (runs) => runs.setSchedule(args));
+  await enterProject(options, out);
+  const [saved, project] = await withProjectRuns(
+    invocation,
+    async (runs, workspace) => [await runs.setSchedule(args), workspace] as const,
+  );
   out.item(
-    itemOf(saved),
-    `Saved the schedule ${schedule} (${oneLine(timeZone)}). Its next run starts at ${nextOf(saved)}.`,
+    { ...itemOf(saved), project },
+    `Saved the schedule ${schedule} (${oneLine(timeZone)}). Its next run starts at ${nextOf(saved)}${inProject(project)}.`,
   );
   return Exit.Done;
 }

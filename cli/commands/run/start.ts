@@ -3,11 +3,12 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 import type { Runs } from "../../../shared/client/runs/types.ts";
 import type { Started } from "../../../shared/protocol/run/shapes.ts";
+import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
 import { examples } from "../../output/help.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { withRuns } from "./connect.ts";
+import { inProject, withProjectRuns } from "./connect.ts";
 import { loadProgram } from "./program-file.ts";
 import { followRun, runItem } from "./progress.ts";
 
@@ -47,22 +48,33 @@ async function start(invocation: Invocation<Options & { input?: string; seed?: s
   const program = loadProgram(file, out);
   if (program === undefined) return Exit.Refused;
   const args = { source: program.source, name: basename(file), input, key: options.key, seed: options.seed };
-  return withRuns(invocation, async (runs) => report(invocation, runs, await runs.start(args)));
+  await enterProject(options, out);
+  return withProjectRuns(invocation, async (runs, project) =>
+    report(invocation, runs, await runs.start(args), project),
+  );
 }
 
 async function fork(invocation: Invocation<Options & { file?: string }>, runId = "", step = ""): Promise<Exit> {
   const { file, key } = invocation.options;
   const source = file === undefined ? undefined : loadProgram(file, invocation.out)?.source;
   if (file !== undefined && source === undefined) return Exit.Refused;
-  return withRuns(invocation, async (runs) => report(invocation, runs, await runs.fork(runId, { step, source, key })));
+  return withProjectRuns(invocation, async (runs, project) =>
+    report(invocation, runs, await runs.fork(runId, { step, source, key }), project),
+  );
 }
 
-async function report({ options, out }: Invocation<Options>, runs: Runs, started: Started): Promise<Exit> {
+async function report(
+  { options, out }: Invocation<Options>,
+  runs: Runs,
+  started: Started,
+  project: string | undefined,
+): Promise<Exit> {
   const { runId, created, state } = started;
   const output = state === "completed" ? (await runs.get(runId)).output : null;
   out.item(
-    { ...runItem(started), output },
+    { ...runItem(started), output, project },
     created ? `Started run ${runId}.` : `This key already started run ${runId}.`,
+    ...(project === undefined ? [] : [`Its agents work${inProject(project)}.`]),
   );
   if (options.detach === true) {
     out.note(`Follow it with: cotal run show ${runId} --follow`);

@@ -53,6 +53,8 @@ export type UserCredentials = {
   readonly space: string;
   /** Requests a view: a fixed set of permissions, such as admin, that replaces the agent's usual ones (§10). */
   readonly asks?: AskedView;
+  /** A sign-in to another space, which is used instead if the session's options name that space. */
+  readonly alternative?: Pick<UserCredentials, "exchange" | "idToken" | "space">;
 };
 
 /** Credentials of a managed agent, which authenticates with the secret issued to its manager (§10). */

@@ -36,7 +36,7 @@ export async function openIdentity(
   random: RandomBytes,
   waitOptions: Waiting,
 ): Promise<Identity> {
-  const { credentials } = options;
+  const credentials = chooseSignIn(options);
   if (credentials.kind === "static" || credentials.kind === "open") {
     return resolveIdentity({ ...options, credentials }, random);
   }
@@ -51,6 +51,12 @@ export async function openIdentity(
     source.close();
     throw thrown;
   }
+}
+
+function chooseSignIn({ credentials, space }: IdentityOptions): IdentityOptions["credentials"] {
+  if (credentials.kind !== "user" || credentials.alternative === undefined) return credentials;
+  const { exchange, idToken, space: other } = credentials.alternative;
+  return other === space ? { ...credentials, exchange, idToken, space } : credentials;
 }
 
 function resolveSpace(options: IdentityOptions, credentials: Pick<UserCredentials, "space">): string {

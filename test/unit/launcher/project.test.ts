@@ -29,6 +29,11 @@ describe("findProject", () => {
     for (const path of ["", "/fix", "/fix/src"]) expect(findProject(at(`app/.cotal/worktrees${path}`))).toBe(at("app"));
   });
 
+  test("a worktree's copy of a project inside a repository belongs to that project", () => {
+    const at = tree("repo/.git/", "repo/api/cotal.yaml", "repo/.cotal/worktrees/fix/api/cotal.yaml");
+    expect(findProject(at("repo/.cotal/worktrees/fix/api"))).toBe(at("repo/api"));
+  });
+
   test("a link leads to the project of its target", () => {
     const at = tree("app/.git/", "app/src/", "other/.git/");
     symlinkSync(at("app/src"), at("other/link"));

@@ -1,0 +1,87 @@
+/** Names the project in which a command's agents work. */
+import { dirname, join } from "node:path";
+import type { Command } from "commander";
+import { storedAgents } from "../../launcher/managed-agents.ts";
+import { predatesProjects, runningPlane } from "../../launcher/plane-record.ts";
+import { findProject, realPath } from "../../launcher/project.ts";
+import { TEAM_FILE, readTeamFile } from "../../shared/agents/team-file.ts";
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
+import type { Session } from "../../shared/client/session/types.ts";
+import { MANAGER_CLUSTER } from "../../shared/protocol/api/manager-contract.ts";
+import { type AgentInfo, CwdShape } from "../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import {
+  isInCurrentProject,
+  localWorkspace,
+  noteOtherDirectory,
+  noteOtherWorkspace,
+} from "../connection/project-notices.ts";
+import { enterProject } from "../connection/project-space.ts";
+import { type CommonOptions, type Target, choosesSpace } from "../connection/target.ts";
+import { createOutput } from "../output/output.ts";
+import type { Invocation } from "../program.ts";
+
+const ASK_TIMEOUT_MS = 3000;
+
+/** Returns the workspace of the space's manager, or `undefined` if no manager reports one to this caller. */
+export async function workspaceOf(target: Target, session: Pick<Session, "call">): Promise<string | undefined> {
+  const local = localWorkspace(target);
+  if (local !== undefined) return local;
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
+  const reply = await session
+    .call(EndpointName.Manager, "resolve-cwd", { cwd: "." }, { deadlineMs: ASK_TIMEOUT_MS })
+    .catch(() => undefined);
+  return CwdShape.safeParse(reply?.data).data?.cwd;
+}
+
+/** Like `workspaceOf`, for a command that starts work. Warns or throws if the work would happen somewhere unexpected. */
+export async function checkedWorkspace(
+  { options, out }: Invocation<object>,
+  target: Target,
+  session: Pick<Session, "call">,
+): Promise<string | undefined> {
+  const workspace = await workspaceOf(target, session);
+  if (workspace === undefined) return undefined;
+  const plane = runningPlane(target.state);
+  if (plane?.server !== target.server) {
+    noteOtherDirectory(out, `the agents of space ${target.space}`, workspace);
+    return workspace;
+  }
+  const isOtherProject = findProject(".") !== undefined && !isInCurrentProject(workspace);
+  if (isOtherProject && predatesProjects(plane) && !choosesSpace(options)) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `the agents of space ${target.space} work in ${workspace}, because an earlier version started it there`,
+      `run cotal down and cotal up to give each project a space, or pass --space ${target.space}`,
+    );
+  }
+  noteOtherWorkspace(out, target.space, workspace);
+  return workspace;
+}
+
+/** Returns the working directory of an agent that runs on this state directory's manager. */
+export function localDirectories({ state, space }: Target): (agent: AgentInfo) => string | undefined {
+  const stored = storedAgents(state, space);
+  return (agent) => stored.find(({ name, spawnedAt }) => name === agent.name && spawnedAt === agent.spawnedAt)?.cwd;
+}
+
+/** Adds the project's space before `cotal team up`, unless the team file names a space or is in another project. */
+export async function beforeTeamUp(command: Command): Promise<void> {
+  const options = command.optsWithGlobals<CommonOptions & { readonly file?: string }>();
+  const project = findProject(".");
+  const named =
+    command.args[0] ?? (command.getOptionValueSourceWithGlobals("file") === "cli" ? options.file : undefined);
+  const file = named ?? join(project ?? ".", TEAM_FILE);
+  let space: string | undefined;
+  try {
+    ({ space } = readTeamFile(file));
+  } catch {
+    // The command itself reports a missing or invalid file.
+    return;
+  }
+  const out = createOutput(options.json === true);
+  const folder = realPath(dirname(file));
+  if (space === undefined && isInCurrentProject(folder)) await enterProject(options, out);
+  if (options.server === undefined) noteOtherDirectory(out, "the team's agents", folder);
+}
