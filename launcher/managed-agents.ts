@@ -2,6 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { killLeftovers } from "../services/manager/runner/descendants.ts";
 import { ProcessIdentity, terminateProcess } from "../shared/daemon/process-identity.ts";
 import { parseJson } from "../shared/protocol/base/json.ts";
 import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
@@ -48,12 +49,14 @@ function agentDirectories(state: string, space: string): string[] {
 }
 
 /** Stops the runners of agents, which outlive a killed manager. The manager restarts the agents at its next start. */
+/** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string): Promise<void> {
   const directories = knownSpaces(state).flatMap((space) => agentDirectories(state, space));
   await Promise.all(
     directories.map(async (directory) => {
       const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;
       if (runner !== undefined) await terminateProcess(runner, GRACE_MS);
+      await killLeftovers(directory);
     }),
   );
 }

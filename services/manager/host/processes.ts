@@ -32,7 +32,7 @@ export async function startProcess(agent: Agent): Promise<void> {
 }
 
 /**
- * Resolves once the runner and the agent's process group are gone. With `retire`, the senders of unread requests are
+ * Resolves once the runner and the agent's processes are gone. With `retire`, the senders of unread requests are
  * told that no answer will come.
  */
 export async function stopProcess(agent: Agent, retire: boolean): Promise<void> {

@@ -4,7 +4,7 @@
  * Invariants
  * 1. A runner does nothing until it has read its `Launch`, which is sent only after its process identity is on disk.
  *    So a crash of the manager never leaves a runner that the next manager cannot find.
- * 2. `exited` resolves only after the runner is gone and the agent program's process group has been killed.
+ * 2. `exited` resolves only after the runner is gone and the agent program and its descendants have been killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -18,9 +18,11 @@ import {
   isAlive,
   signalProcess,
   waitForProcessExit,
+  watchProcess,
 } from "../../../../shared/daemon/process-identity.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import { basicEnvironment, prepareCommand } from "../command.ts";
+import { killLeftovers, signalEach } from "../descendants.ts";
 import { signalGroup } from "../drivers/child.ts";
 import {
   AgentFile,
@@ -108,7 +110,7 @@ export async function startRunner(directory: string, launch: Launch, env = proce
   }
 }
 
-/** Returns undefined if no runner is alive, after killing an agent program that outlived it. */
+/** Returns undefined if no runner is alive, after killing the processes that outlived it. */
 export async function adoptRunner(dir: string): Promise<Runner | undefined> {
   const identity = liveRunner(dir);
   if (identity !== undefined) return watchRunner(dir, identity);
@@ -127,15 +129,13 @@ function crashFailure(dir: string): NonNullable<RunnerStatus["failure"]> {
 }
 
 /**
- * Kills what an exited runner left running, and returns its final status. If the agent program has exited too, its
- * process group is killed only if the runner has `justExited`, because later the group's id may have been reused.
+ * Kills what an exited runner left running, and returns its final status. The process group of a program that has
+ * exited too is killed only if the runner has `justExited`, because later the group's id may have been reused.
  */
 async function cleanUp(dir: string, justExited = false): Promise<RunnerStatus> {
   const { program, ...last } = readStatus(dir);
-  if (program !== undefined && (isAlive(program) || (justExited && identify(program.pid) === undefined))) {
-    signalGroup(program.pid, "SIGKILL");
-    await waitForProcessExit(program, KILL_MS);
-  }
+  if (program !== undefined && justExited && identify(program.pid) === undefined) signalGroup(program.pid, "SIGKILL");
+  await killLeftovers(dir);
   removeSockets(dir);
   return last.state === "stopped" ? last : { ...last, state: "stopped", permissions: [], failure: crashFailure(dir) };
 }
@@ -147,6 +147,7 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
   const reached = deferred<void>();
   const started = deferred<RunnerStatus>();
   const exited = deferred<RunnerStatus>();
+  const isRunning = watchProcess(identity);
   let status = readStatus(dir);
 
   const update = (next: RunnerStatus): void => {
@@ -156,7 +157,7 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     for (const listener of listeners) listener(next);
   };
   const follow = async (): Promise<void> => {
-    while (!released.signal.aborted && isAlive(identity)) {
+    while (!released.signal.aborted && isRunning()) {
       try {
         for await (const next of request<RunnerStatus>(path, { op: "status", args: {} }, released.signal)) update(next);
       } catch {
@@ -168,7 +169,10 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     update(await cleanUp(dir, true));
     exited.resolve(status);
   };
-  follow().catch(() => exited.resolve({ ...status, state: "stopped", failure: crashFailure(dir) }));
+  follow().catch(() => {
+    update({ ...status, state: "stopped", failure: crashFailure(dir) });
+    exited.resolve(status);
+  });
 
   const ready = started.promise.then(({ state, failure }) => {
     if (state === "stopped")
@@ -193,7 +197,8 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     call,
     attach: (signal) => request(path, { op: "attach", args: {} }, signal),
     stop: async (options = {}) => {
-      if (isAlive(identity)) call("stop", options).catch(() => signalProcess(identity, "SIGTERM"));
+      // If this signal cannot be sent, the next one reports why.
+      if (isRunning()) call("stop", options).catch(() => signalEach([identity], "SIGTERM"));
       if (!(await waitForProcessExit(identity, STOP_MS))) signalProcess(identity, "SIGKILL");
       await waitAtMost(exited.promise, 2 * KILL_MS);
     },

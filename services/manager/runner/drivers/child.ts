@@ -1,10 +1,16 @@
-/** Starts the agent program in its own process group, and ties its lifetime to the runner's. */
+/** Starts the agent program in its own process group, and ties it and its descendants to the runner's lifetime. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/async/wait.ts";
-import { identify } from "../../../../shared/daemon/process-identity.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import {
+  type ProcessIdentity,
+  identify,
+  ownIdentity,
+  waitForProcessExit,
+} from "../../../../shared/daemon/process-identity.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import type { RunnerContext } from "../context.ts";
+import { findDescendants, killDescendants, markDescendants, signalEach } from "../descendants.ts";
 import { outputRecorder, readTranscript } from "../transcript.ts";
 
 export type Child = ChildProcessWithoutNullStreams;
@@ -26,7 +32,8 @@ export function signalGroup(pid: number, signal: NodeJS.Signals): void {
 }
 
 export async function startChild(context: RunnerContext): Promise<Child> {
-  const { file, args, env } = context.command;
+  const { file, args } = context.command;
+  const env = { ...context.command.env, ...markDescendants() };
   const { cwd, user } = context.launch;
   const child = spawn(file, args, { cwd, env, detached: true, uid: user?.uid, gid: user?.gid });
   if (child.pid === undefined) {
@@ -59,12 +66,7 @@ export async function startChild(context: RunnerContext): Promise<Child> {
 
 export function superviseProgram(context: RunnerContext, pid: number, exited: Promise<Exit>): void {
   const { status, transcript } = context;
-  context.onStop(async () => {
-    signalGroup(pid, context.preset.driver === "terminal" ? "SIGHUP" : "SIGTERM");
-    await waitAtMost(exited, GRACE_MS);
-    signalGroup(pid, "SIGKILL");
-    await waitAtMost(exited, GRACE_MS);
-  });
+  context.onStop(() => stopProgram(context, pid, exited));
   status.save({ program: identify(pid) });
   transcript.add("runner", `Started the ${context.command.preset} agent (pid ${pid})`);
   void exited.then((exit) => {
@@ -73,6 +75,32 @@ export function superviseProgram(context: RunnerContext, pid: number, exited: Pr
     const how = typeof exit === "number" ? `exited with code ${exit}${lastOutput(context)}` : `was killed by ${exit}`;
     context.fail(notExecuted(ErrorCode.FailedPrecondition, `the program of ${context.launch.access.name} ${how}`));
   });
+}
+
+/** Asks the program and its descendants to exit, and kills those that are left after `GRACE_MS`. */
+async function stopProgram(context: RunnerContext, pid: number, exited: Promise<Exit>): Promise<void> {
+  const { program } = context.status.get();
+  const report = (problem: string): never[] => {
+    context.transcript.add("runner", `Some of the agent's processes may still be running: ${problem}`);
+    return [];
+  };
+  const search = async <T>(find: (runner: ProcessIdentity) => Promise<T[]>): Promise<T[]> => find(ownIdentity());
+  // Search first, because a process loses the link to its parent when the parent exits.
+  const found = await search((runner) => findDescendants(runner, program === undefined ? [] : [program])).catch(
+    () => [],
+  );
+  const outside = found.filter(({ group }) => group !== pid);
+  signalGroup(pid, context.preset.driver === "terminal" ? "SIGHUP" : "SIGTERM");
+  signalEach(outside, "SIGTERM");
+  await Promise.all([
+    waitAtMost(exited, GRACE_MS).then(() => signalGroup(pid, "SIGKILL")),
+    ...outside.map((descendant) => waitForProcessExit(descendant, GRACE_MS)),
+  ]);
+  const left = await search((runner) => killDescendants(runner, found)).catch((thrown: unknown) =>
+    report(toCotalError(thrown).message),
+  );
+  if (left.length > 0) report(`cannot kill ${left.map((descendant) => descendant.pid).join(", ")}`);
+  await waitAtMost(exited, GRACE_MS);
 }
 
 /** An agent that fails to start leaves no log to read, so its error quotes the program's last output. */

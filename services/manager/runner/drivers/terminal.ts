@@ -14,6 +14,7 @@ import { badRequest } from "../../../../shared/protocol/base/errors.ts";
 import type { Controls, RunnerContext } from "../context.ts";
 import type { AttachFrame } from "../control/protocol.ts";
 import type { ReplyStream } from "../control/socket.ts";
+import { markDescendants } from "../descendants.ts";
 import { replaceFile } from "../files.ts";
 import { outputRecorder } from "../transcript.ts";
 import { type Exit, superviseProgram } from "./child.ts";
@@ -36,7 +37,8 @@ const load = createRequire(import.meta.url);
 
 export function openTerminal(context: RunnerContext): TerminalDriver {
   const { command, launch, timings } = context;
-  const options = { ...INITIAL_SIZE, ...launch.user, name: "xterm-256color", cwd: launch.cwd, env: command.env };
+  const env = { ...command.env, ...markDescendants() };
+  const options = { ...INITIAL_SIZE, ...launch.user, name: "xterm-256color", cwd: launch.cwd, env };
   const pty = (load("@lydell/node-pty") as typeof Pty).spawn(command.file, [...command.args], options);
   const record = outputRecorder(context.transcript);
   const exited = new Promise<Exit>((resolve) => {
