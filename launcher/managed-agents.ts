@@ -48,7 +48,6 @@ function agentDirectories(state: string, space: string): string[] {
   return existsSync(agents) ? readdirSync(agents).map((id) => join(agents, id)) : [];
 }
 
-/** Stops the runners of agents, which outlive a killed manager. The manager restarts the agents at its next start. */
 /** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string): Promise<void> {
   const directories = knownSpaces(state).flatMap((space) => agentDirectories(state, space));
