@@ -1,17 +1,27 @@
-/** Runs the first release beside this checkout. It is extracted from git history, so no keys or data are committed. */
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+/** Runs a release beside this checkout. It is extracted from Git history, so no keys or data are committed. */
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa, execaSync } from "execa";
 import { onTestFinished } from "vitest";
 import type { Item } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
+import { printed } from "../support/printed.ts";
+import { programFile } from "../support/programs.ts";
 
-export const RELEASE = "fa777b2";
-export const CHECKOUT = join(import.meta.dirname, "..", "..");
+export const FIRST_RELEASE = "fa777b2";
+/** Adds managed agents, workflow runs, actions and Serving. */
+export const SECOND_RELEASE = "3b646858";
+const RELEASES = [FIRST_RELEASE, SECOND_RELEASE];
 
-/** False in a shallow clone. Run `git fetch --unshallow` there to enable the tests that need the release. */
-export const hasRelease = !execaSync({ cwd: CHECKOUT, reject: false })`git cat-file -e ${RELEASE}`.failed;
+/** A copy of Cotal: its package directory and the program that runs its CLI. */
+export type Version = { readonly root: string; readonly program: string };
+export const CHECKOUT: Version = { root: join(import.meta.dirname, "..", ".."), program: programFile("cli/main") };
+
+/** False in a shallow clone. Run `git fetch --unshallow` there to enable the tests that need a release. */
+export const hasRelease = RELEASES.every(
+  (commit) => !execaSync({ cwd: CHECKOUT.root, reject: false })`git cat-file -e ${commit}`.failed,
+);
 
 /** A directory that is removed after the current test. */
 export function scratchDirectory() {
@@ -20,18 +30,32 @@ export function scratchDirectory() {
   return directory;
 }
 
-/** Returns the root of a copy of the release, which uses this checkout's dependencies. */
-export async function extractRelease() {
+/** Returns the root of a copy of a release, or of some of its paths. It uses this checkout's dependencies. */
+export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[]) {
   const root = scratchDirectory();
-  await execa({ cwd: CHECKOUT, buffer: false })`git archive ${RELEASE}`.pipe`tar -x -C ${root}`;
-  symlinkSync(join(CHECKOUT, "node_modules"), join(root, "node_modules"));
+  await execa({ cwd: CHECKOUT.root, buffer: false })`git archive ${commit} ${paths}`.pipe`tar -x -C ${root}`;
+  symlinkSync(join(CHECKOUT.root, "node_modules"), join(root, "node_modules"));
   return root;
 }
 
-/** The CLI of the source tree at `root`, on one state directory. */
-export function cliAt(root: string, state: string) {
-  const run = (...args: string[]) =>
-    execa(process.execPath, [join(root, "cli", "bin.js"), ...args, "--state", state], { reject: false });
+/** Extracts a release, and bundles its programs if it has a build script. */
+export async function installRelease(commit: string): Promise<Version> {
+  const root = await extractRelease(commit);
+  const build = join(root, "scripts", "build.ts");
+  if (!existsSync(build)) return { root, program: join(root, "cli", "bin.js") };
+  await execa(process.execPath, [build, "--js-only"]);
+  return { root, program: join(root, "dist", "cli", "main.js") };
+}
+
+/** A version's CLI as a user runs it: in a project directory, with the default state directory under `home`. */
+export function cliAt(version: Version, home: string, project = join(home, "project")) {
+  mkdirSync(project, { recursive: true });
+  const options = { cwd: project, env: { HOME: home, XDG_STATE_HOME: "" }, stdin: "ignore", reject: false } as const;
+  const run = async (...args: string[]) => {
+    const result = await execa(process.execPath, [version.program, ...args], { ...options, timeout: 120_000 });
+    printed("cli", result.stdout + result.stderr);
+    return result;
+  };
   const json = async (...args: string[]) => {
     const { failed, stdout, message } = await run(...args, "--json");
     if (failed) throw new Error(message);
@@ -43,7 +67,18 @@ export function cliAt(root: string, state: string) {
     await json("up", "--detach", "--port", port, ...args);
     return `127.0.0.1:${port}`;
   };
-  return { run, json, up };
+  const restore = async (backup: string) => json("restore", backup, "--port", String(await freePort()));
+  /** Starts a program of the project, in which `cotal` resolves to this version. */
+  const node = (...args: string[]) => {
+    const link = join(project, "node_modules", "cotal");
+    mkdirSync(join(link, ".."), { recursive: true });
+    rmSync(link, { force: true });
+    symlinkSync(version.root, link);
+    const child = execa(process.execPath, args, options);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    return child;
+  };
+  return { run, json, up, restore, node, project, state: join(home, ".local", "state", "cotal") };
 }
 
 export type Cli = ReturnType<typeof cliAt>;

@@ -1,10 +1,18 @@
-/** A state directory and a backup written by the first release open in this version, and its clients still work. */
-import { writeFileSync } from "node:fs";
+/** Messages and identities that a release stored open in this version, and the release's clients still work. */
+import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { execa } from "execa";
 import { expect, test } from "vitest";
-import { textsOf } from "../support/cli.ts";
-import { CHECKOUT, type Cli, RELEASE, cliAt, extractRelease, hasRelease, scratchDirectory } from "./release.ts";
+import { matching, textsOf } from "../support/cli.ts";
+import {
+  CHECKOUT,
+  type Cli,
+  FIRST_RELEASE,
+  SECOND_RELEASE,
+  cliAt,
+  hasRelease,
+  installRelease,
+  scratchDirectory,
+} from "./release.ts";
 
 /** Reads and acknowledges bob's next messages. */
 async function receive(cli: Cli, count: number) {
@@ -33,45 +41,44 @@ async function expectComplete(cli: Cli, principal: string) {
   expect(await cli.run("doctor")).toMatchObject({ exitCode: 0 });
 }
 
-/** Actions need account exports that the release did not create. */
-async function expectActionRuns(cli: Cli, state: string, server: string, principal: string) {
+/** Actions need account exports that the first release did not create. */
+async function expectActionRuns(cli: Cli, server: string, principal: string) {
   await cli.json("endpoint", "assign", "com.example.builder", "--owner", principal.split(".")[0] ?? "");
   await cli.json("actor", "grant", "builder", "--capability", "serve,com.example.builder");
-  const cwd = scratchDirectory();
   // This file tells the program not to kill itself.
-  writeFileSync(join(cwd, "killed"), "");
-  const program = join(CHECKOUT, "test", "package", "consumer", "action.mjs");
-  const { stdout } = await execa(process.execPath, [program, server], {
-    cwd,
-    env: { COTAL_STATE: state },
-    timeout: 90_000,
-  });
-  expect(stdout).toContain("built");
+  writeFileSync(join(cli.project, "killed"), "");
+  copyFileSync(join(CHECKOUT.root, "test", "package", "consumer", "action.mjs"), join(cli.project, "action.mjs"));
+  expect(await cli.node("action.mjs", server)).toMatchObject({ exitCode: 0, stdout: matching(/built/) });
 }
 
-test.runIf(hasRelease).each(["user", "static"])(
-  `a state directory, a backup and a client of ${RELEASE} work with this version (%s auth)`,
-  async (auth) => {
-    const directory = scratchDirectory();
-    const [state, backup] = [join(directory, "state"), join(directory, "backup")];
-    const released = cliAt(await extractRelease(), state);
+// unfinished-work.test.ts covers the second release with user auth.
+test.runIf(hasRelease).each([
+  { release: FIRST_RELEASE, auth: "user" },
+  { release: FIRST_RELEASE, auth: "static" },
+  { release: SECOND_RELEASE, auth: "static" },
+])(
+  "a state directory, a backup and a client of $release work with this version ($auth auth)",
+  async ({ release, auth }) => {
+    const home = scratchDirectory();
+    const backup = join(home, "backup");
+    const released = cliAt(await installRelease(release), home);
     await released.up("--auth", auth);
     const bob = await populate(released);
     await released.json("backup", "main", backup);
     await released.json("down");
 
-    const upgraded = cliAt(CHECKOUT, state);
+    const upgraded = cliAt(CHECKOUT, home);
     const server = await upgraded.up();
     await expectComplete(upgraded, bob);
     expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
     await released.json("dm", bob, "from an old client", "--as", "alice");
     await upgraded.json("dm", bob, "to an old client", "--as", "alice");
     expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
-    if (auth === "user") await expectActionRuns(upgraded, state, server, bob);
+    if (auth === "user") await expectActionRuns(upgraded, server, bob);
     await upgraded.json("down");
 
-    const restored = cliAt(CHECKOUT, join(directory, "restored"));
-    await restored.json("restore", backup);
+    const restored = cliAt(CHECKOUT, scratchDirectory());
+    await restored.restore(backup);
     await restored.up();
     await expectComplete(restored, bob);
   },

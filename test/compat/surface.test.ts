@@ -1,75 +1,101 @@
-/** `surface.txt` lists the public names of the release `fa777b2`. Never remove a line from it. */
-import { readFileSync } from "node:fs";
+/**
+ * `surface.txt` lists the public names of the first release, and `surface-COMMIT.txt` those of a later one. Never edit
+ * these files: a failure here means that a user's program would break.
+ */
+import { cpSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
-import { readPlane } from "../../launcher/plane-record.ts";
-import { isNode, parseSource, walk } from "../../scripts/check/source.ts";
-import { cli } from "../support/cli.ts";
-import { CHECKOUT, cliAt, scratchDirectory } from "./release.ts";
+import { expect, test } from "vitest";
+import { readTeamFile } from "../../shared/agents/team-file.ts";
+import { CHECKOUT, SECOND_RELEASE, cliAt, extractRelease, hasRelease, scratchDirectory } from "./release.ts";
+import { currentSurface } from "./surface.ts";
 
-vi.setConfig({ testTimeout: 300_000 });
+/** A field that a user or a caller must supply. It may become optional. */
+const REQUIRED_INPUT = /^(?:file |endpoint \S+ \S+ input).* required$/;
+const OUTPUT_TYPE = /^endpoint \S+ \S+ output\S* (?!required$)/;
 
-const RELEASED = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8")
-  .trimEnd()
-  .split("\n");
-const ENTRY_POINTS = {
-  cotal: "shared/client/index.ts",
-  "cotal/endpoint": "shared/endpoint/index.ts",
-  "cotal/signed-in": "cli/signed-in.ts",
-};
+const pathOf = (line: string) => line.replace(/ (?:".*"|\S+)$/, "");
 
-const captures = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map((match) => match[1] ?? "");
-const section = (text: string, title: string) => text.split(`\n${title}:\n`)[1]?.split(/^\w/m)[0] ?? "";
-
-function* exportsOf(file: string) {
-  for (const node of walk(parseSource(file, readFileSync(file, "utf8")).program)) {
-    const name = isNode(node["declaration"]) ? node["declaration"]["id"] : node["exported"];
-    if (isNode(name)) yield String(name["name"]);
-  }
-}
-
-/** A command with its arguments and flags, then its subcommands, all read from `--help`. */
-async function commandsOf(path: string[] = []): Promise<string[]> {
-  const { out } = await cli([...path, "--help"]);
-  // The names of placeholders are text for people; only their number and kind matter.
-  const help = out.replaceAll(" [options]", "").replaceAll(/([<[])[^\s>\].]+/g, "$1_");
-  const flags = captures(section(help, "Options"), /^ {2}(-.*?)(?: {2}|$)/gm);
-  const names = [
-    ...captures(help, /^Usage: (.*)/gm).map((usage) => `command ${usage}`),
-    ...flags.filter((flag) => flag !== "-h, --help").map((flag) => ["flag cotal", ...path, flag].join(" ")),
+/** Returns the lines that are gone, and the new lines that break a released caller. */
+function breakingChanges(released: ReadonlySet<string>, current: ReadonlySet<string>): string[] {
+  const paths = new Set([...released].map(pathOf));
+  const removed = [...released].filter((line) => !current.has(line) && !REQUIRED_INPUT.test(line));
+  const added = [...current].filter((line) => !released.has(line));
+  const required = added.filter((line) => REQUIRED_INPUT.test(line) && paths.has(line.replace(/\.[^.]+$/, "")));
+  // A released client parses replies with its own schemas, and so rejects a new state or type in a field that it knows.
+  const widened = added.filter(
+    (line) => OUTPUT_TYPE.test(line) && paths.has(pathOf(line)) && !released.has(`${pathOf(line)} any`),
+  );
+  return [
+    ...removed.map((line) => `removed: ${line}`),
+    ...required.map((line) => `released callers do not send: ${line}`),
+    ...widened.map((line) => `released clients reject: ${line}`),
   ];
-  if (path.length > 0 && !help.includes("\nCommands:")) return names;
-  for (const name of captures(help, /^ {2}(?!help|cotal|npx)([a-z][\w-]*)/gm)) {
-    // Each command costs a process, and newer ones are not compared.
-    if (!RELEASED.some((line) => line.startsWith(["command cotal", ...path, name].join(" ")))) continue;
-    names.push(...(await commandsOf([...path, name])));
+}
+
+test("every released name still exists, and endpoint commands and personas keep their fields", async () => {
+  const cli = cliAt(CHECKOUT, scratchDirectory());
+  await cli.up();
+  const current = new Set(await currentSurface(cli.state));
+  for (const file of ["surface.txt", `surface-${SECOND_RELEASE}.txt`]) {
+    const released = readFileSync(join(import.meta.dirname, file), "utf8").trimEnd();
+    expect.soft(breakingChanges(new Set(released.split("\n")), current), file).toEqual([]);
   }
-  return names;
-}
+}, 300_000);
 
-async function metricsOf(state: string) {
-  const ports = readPlane(state)?.children.flatMap(({ health }) => health ?? []) ?? [];
-  const pages = await Promise.all(ports.map(async (port) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()));
-  return captures(pages.join("\n"), /^# TYPE (cotal_.*)/gm);
-}
+test("a team file and a persona with every released field keep their meaning", () => {
+  const [files, project] = [join(import.meta.dirname, "every-field"), scratchDirectory()];
+  cpSync(join(files, "cotal.yaml"), join(project, "cotal.yaml"));
+  cpSync(join(files, "complete.md"), join(project, ".cotal", "agents", "complete.md"));
+  const { space, personas, warnings } = readTeamFile(join(project, "cotal.yaml"));
+  const complete = {
+    role: "review",
+    kind: "agent",
+    description: "Reviews changes",
+    tags: ["code", "tests"],
+    subscribe: ["general"],
+    allowSubscribe: ["general", "team.>"],
+    allowPublish: ["general"],
+    quiet: ["team.news"],
+    muted: ["team.noise"],
+    agent: "acp",
+    model: "4.10",
+    variant: "high",
+    launchOptions: { verbose: "true" },
+    capabilities: ["com.example.words:worker"],
+    owner: "u_example",
+    command: ["node", "agent.js"],
+    env: ["API_KEY"],
+    cwd: "src",
+    permissions: "deny",
+    acceptFrom: ["cli"],
+    turnTimeout: 600_000,
+    stopWhenIdle: 300_000,
+    maxTurnsPerHour: 10,
+    maxTokensPerDay: 1_000_000,
+    supervise: { maxRestarts: 2, restartWindow: 60_000 },
+    instructions: "Review each change.",
+    metadata: { colour: "blue" },
+  };
+  expect({ space, warnings }).toEqual({ space: "main", warnings: [] });
+  expect(personas).toMatchObject([
+    { ...complete, name: "complete" },
+    { ...complete, name: "by_path", allowPublish: ["general", "reviews"] },
+    {
+      ...complete,
+      name: "overridden",
+      model: "other",
+      supervise: false,
+      allowSubscribe: ["general", "team.>", "reviews"],
+    },
+    { name: "inline", agent: "scripted", instructions: "Be brief.", subscribe: ["reviews"], permissions: "ask" },
+  ]);
+});
 
-async function currentSurface() {
-  const read = (file: string) => readFileSync(join(CHECKOUT, file), "utf8");
-  const state = join(scratchDirectory(), "state");
-  await cliAt(CHECKOUT, state).up();
-  const names = [
-    ...Object.entries(ENTRY_POINTS).flatMap(([entry, file]) =>
-      [...exportsOf(join(CHECKOUT, file))].map((name) => `export ${entry} ${name}`),
-    ),
-    ...(await commandsOf()),
-    ...(await metricsOf(state)).map((name) => `metric ${name}`),
-    ...captures(read("docs/reference/settings.md"), /^\| `(COTAL_\w+)`/gm).map((name) => `setting ${name}`),
-    ...captures(section(read("docker-compose.yml"), "services"), /^ {2}([\w-]+):/gm).map((name) => `service ${name}`),
-  ];
-  return new Set(names.sort());
-}
-
-test("every released export, command, flag, metric, setting and compose service still exists", async () => {
-  const current = await currentSurface();
-  expect(RELEASED.filter((name) => !current.has(name))).toEqual([]);
+test.runIf(hasRelease)(`the example workflows of ${SECOND_RELEASE} still compile`, async () => {
+  const examples = join(await extractRelease(SECOND_RELEASE, "examples/workflows"), "examples", "workflows");
+  const files = globSync("*.js", { cwd: examples }).sort();
+  const items = await cliAt(CHECKOUT, scratchDirectory(), examples).json("run", "check", ...files);
+  expect(items.filter(({ kind }) => kind === "checked")).toMatchObject(
+    ["audit.js", "release.js", "review.js"].map((file) => ({ file, valid: true })),
+  );
 });
