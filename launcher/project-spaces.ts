@@ -50,14 +50,16 @@ export function spaceOfDirectory(state: string, directory: string): ProjectSpace
 /** Records a default space for a project that has none, and returns it. The space may not exist yet. */
 export function claimSpace(state: string, project: string, fields: Partial<ProjectRecord> = {}): string {
   const name = spaceNameFor(project);
+  const existing = projectSpaces(state).find(
+    ({ space, record }) => record.directory === project && isNamedAfter(space, project),
+  );
   for (let attempt = 0; ; attempt++) {
-    const space = [DEFAULT_SPACE, name][attempt] ?? `${name}-${attempt}`;
+    const space = existing?.space ?? [DEFAULT_SPACE, name][attempt] ?? `${name}-${attempt}`;
     // Check this before reading the record, which another command may be about to write.
     const isInUse = space === DEFAULT_SPACE ? knownSpaces(state).includes(space) : hasOtherFiles(state, space);
     if (!isInUse) recordProject(state, space, project, { isDefault: true, ...fields });
     const record = projectOf(state, space);
     if (record?.directory !== project) continue;
-    // This is the project's own space if, for example, it was restored from a backup.
     if (!record.isDefault) updateProject(state, space, { ...record, isDefault: true });
     return space;
   }
@@ -86,7 +88,7 @@ export function assignProjects(state: string, directory: string, requested: stri
     updateProject(state, own.space, { ...own.record, directory: moved });
   }
   const assign = (space: string, target: string, mayBeDefault: boolean): void => {
-    const isDefault = mayBeDefault && spaceOfDirectory(state, target)?.record.directory !== target;
+    const isDefault = (mayBeDefault || isNamedAfter(space, target)) && !hasDefaultSpace(state, target);
     updateProject(state, space, { ...newRecord(target), isDefault });
   };
   if (requested !== undefined && project !== undefined) {
@@ -96,11 +98,27 @@ export function assignProjects(state: string, directory: string, requested: stri
     }
   }
   const started = requested ?? (project === undefined ? (own?.space ?? DEFAULT_SPACE) : undefined);
-  for (const space of new Set([...knownSpaces(state), ...(started === undefined ? [] : [started])])) {
+  const spaces = [...knownSpaces(state), ...(started === undefined ? [] : [started])];
+  for (const space of new Set([...spaces.filter((name) => name === DEFAULT_SPACE), ...spaces])) {
     if (projectOf(state, space) === undefined)
       assign(space, earlierProject(state, space, here), space === DEFAULT_SPACE);
   }
   return started ?? spaceOfDirectory(state, here)?.space ?? claimSpace(state, here);
+}
+
+/** Gives a space that is about to be restored back to the project that contains `directory`, if it is named after it. */
+export function recordRestoredSpace(state: string, space: string, directory: string): void {
+  const project = findProject(directory);
+  if (project === undefined || !isNamedAfter(space, project) || knownSpaces(state).includes(space)) return;
+  recordProject(state, space, project, { isDefault: !hasDefaultSpace(state, project) });
+}
+
+function hasDefaultSpace(state: string, project: string): boolean {
+  return projectSpaces(state).some(({ record }) => record.isDefault && record.directory === project);
+}
+
+function isNamedAfter(space: string, project: string): boolean {
+  return [space, space.replace(/-\d+$/, "")].includes(spaceNameFor(project));
 }
 
 /** A space from an earlier version, or from a backup, has no record. It stays with the project of its agents, if any. */

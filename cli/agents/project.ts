@@ -1,9 +1,12 @@
 /** Names the project in which a command's agents work. */
-import { dirname, join } from "node:path";
+import { existsSync, readdirSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { storedAgents } from "../../launcher/managed-agents.ts";
 import { predatesProjects, runningPlane } from "../../launcher/plane-record.ts";
 import { findProject, realPath } from "../../launcher/project.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
+import { readPersonaFile } from "../../shared/agents/persona-file.ts";
 import { TEAM_FILE, readTeamFile } from "../../shared/agents/team-file.ts";
 import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
 import type { Session } from "../../shared/client/session/types.ts";
@@ -19,7 +22,7 @@ import {
 } from "../connection/project-notices.ts";
 import { enterProject } from "../connection/project-space.ts";
 import { type CommonOptions, type Target, choosesSpace } from "../connection/target.ts";
-import { createOutput } from "../output/output.ts";
+import { type Output, createOutput } from "../output/output.ts";
 import type { Invocation } from "../program.ts";
 
 const ASK_TIMEOUT_MS = 3000;
@@ -60,6 +63,19 @@ export async function checkedWorkspace(
   return workspace;
 }
 
+/** Names the personas that `cotal team up` installed from a team file in another project. */
+export function noteOtherTeams(out: Output, { state, space }: Target, workspace: string): void {
+  const folder = planePaths(state).installedPersonas(space);
+  for (const file of existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith(".md")) : []) {
+    try {
+      const { name, cwd = workspace } = readPersonaFile(join(folder, file)).persona;
+      if (cwd !== workspace) noteOtherDirectory(out, `agents of the persona ${name}`, resolve(workspace, cwd));
+    } catch {
+      // No agent can start from this file, and a spawn says why.
+    }
+  }
+}
+
 /** Returns the working directory of an agent that runs on this state directory's manager. */
 export function localDirectories({ state, space }: Target): (agent: AgentInfo) => string | undefined {
   const stored = storedAgents(state, space);
@@ -70,9 +86,7 @@ export function localDirectories({ state, space }: Target): (agent: AgentInfo) =
 export async function beforeTeamUp(command: Command): Promise<void> {
   const options = command.optsWithGlobals<CommonOptions & { readonly file?: string }>();
   const project = findProject(".");
-  const named =
-    command.args[0] ?? (command.getOptionValueSourceWithGlobals("file") === "cli" ? options.file : undefined);
-  const file = named ?? join(project ?? ".", TEAM_FILE);
+  const file = command.args[0] ?? options.file ?? join(project ?? ".", TEAM_FILE);
   let space: string | undefined;
   try {
     ({ space } = readTeamFile(file));

@@ -11,8 +11,8 @@ export function registerDown(program: Command): void {
 
 async function down({ options, out }: Invocation<object>): Promise<void> {
   const state = stateOf(options);
+  const projects = listProjects(state);
   const wasRunning = await stopPlane(state);
-  const projects = wasRunning ? listProjects(state) : [];
   const stopped =
     projects.length > 1
       ? ["Stopped the spaces of every project. Their agents return at the next cotal up.", ...projectTable(projects)]

@@ -19,6 +19,7 @@ import { trustPaths } from "../../shared/trust/folder.ts";
 import { withBroker } from "../../launcher/broker-only.ts";
 import { takeLock } from "../../launcher/lock.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
+import { recordRestoredSpace } from "../../launcher/project-spaces.ts";
 import { DEFAULT_PORT, readSavedSettings, writeSavedSettings } from "../../launcher/state-folder.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { diagnose } from "../doctor/diagnosis.ts";
@@ -28,7 +29,7 @@ import { backupConnectOptions } from "../auth/backup-connection.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { waitForSpace } from "../connection/wait-for-space.ts";
-import { type Target, stateOf } from "../connection/target.ts";
+import { type Target, resolveTarget, stateOf } from "../connection/target.ts";
 import { table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
 
@@ -50,7 +51,7 @@ export function registerRestore(program: Command): void {
 }
 
 async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promise<Exit> {
-  const { options, out, target: getTarget } = invocation;
+  const { options, out } = invocation;
   const folder = resolve(path);
   const manifest = readManifest(folder);
   if (options.space !== undefined && options.space !== manifest.space) {
@@ -62,11 +63,12 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   assertCompatibleMode(state, manifest);
   out.note("Verifying the backup.");
   await verifyFolder(folder);
-  const target = { ...getTarget(), space: manifest.space };
+  const target = { ...resolveTarget(options), space: manifest.space };
   mkdirSync(trustPaths(state).spaces, { recursive: true, mode: 0o700 });
   const lock = await takeLock(trustPaths(state).spaces);
   if (lock === undefined) throw restoreInProgress(state);
   try {
+    if (options.server === undefined) recordRestoredSpace(state, manifest.space, ".");
     if (options.server !== undefined || runningPlane(state) !== undefined) {
       printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
       if (!options.wait) return Exit.Done;

@@ -34,7 +34,7 @@ async function status({ options, out }: Invocation<object>): Promise<Exit> {
   const state = stateOf(options);
   const launcher = inCurrentSpace(state, await planeStatus(state));
   const delivery = await probeDelivery(state, launcher);
-  const projects = launcher.kind === "running" ? listProjects(state) : [];
+  const projects = listProjects(state);
   out.item(
     { ...toJson(state, launcher, delivery), ...(projects.length === 0 ? {} : { projects }) },
     ...toLines(out, state, launcher, delivery),

@@ -46,8 +46,17 @@ export function noteOtherWorkspace(out: Output, space: string, workspace: string
 
 type ListedProject = { readonly space: string; readonly project: string };
 
+/** Lists the running spaces that have a project. A damaged record must not keep `cotal down` from working. */
 export function listProjects(state: string): ListedProject[] {
-  return projectSpaces(state).map(({ space, record }) => ({ space, project: record.directory }));
+  try {
+    const server = runningPlane(state)?.server ?? "";
+    return projectSpaces(state).flatMap(({ space }) => {
+      const project = localWorkspace({ state, space, server });
+      return project === undefined ? [] : { space, project };
+    });
+  } catch {
+    return [];
+  }
 }
 
 export function projectTable(projects: readonly ListedProject[]): string[] {

@@ -123,8 +123,26 @@ test("--space, --server and a directory outside any project reach main, and name
     expect(ran.code).toBe(0);
     expect(ran.err).toContain(`the agents of space main work in ${String(main?.["project"])}, not here`);
   }
-  const other = await run(third, "team", "up", "--dry-run", "-f", join(second, "cotal.yaml"));
-  expect(other.err).toContain(`the team's agents work in ${second}`);
+});
+
+test("a team file of another project runs in this project's space, and commands say where its agents work", async () => {
+  writeFiles(second, { "other.yaml": "apiVersion: cotal/v1\nkind: Mesh\nagents:\n  guest: { agent: scripted }\n" });
+  const file = join(second, "other.yaml");
+  expect((await run(first, "team", "up", "-f", file)).err).toContain(`the team's agents work in ${second}`);
+  expect((await run(first, "ps")).out).toContain(`guest: works in ${second}`);
+  const started = await run(first, "run", "start", join(root, "empty.js"));
+  expect(started.err).toContain(`agents of the persona guest work in ${second}`);
+  await json(first, "team", "down", file);
+});
+
+test("ps shows an agent's complete detail on a line of its own", async () => {
+  const reason = `${"long ".repeat(60)}end`;
+  await json(first, "spawn", "coder", "--name", "brief");
+  await json(first, "despawn", "brief", "--reason", reason);
+  expect((await run(first, "ps", "--all")).out.split("\n")).toContain(`brief: ended by cli: ${reason}`);
+  const [paused] = await json(first, "agent", "pause", "coder");
+  expect((await run(first, "ps")).out.split("\n")).toContain(`coder: ${String(paused?.["detail"])}`);
+  await json(first, "agent", "resume", "coder");
 });
 
 test("a second up names the keys and options that the agents do not get", async () => {

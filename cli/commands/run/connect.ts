@@ -2,7 +2,7 @@
 import { runsOf } from "../../../shared/client/runs/runs.ts";
 import type { Runs } from "../../../shared/client/runs/types.ts";
 import type { Session } from "../../../shared/client/session/types.ts";
-import { checkedWorkspace } from "../../agents/project.ts";
+import { checkedWorkspace, noteOtherTeams } from "../../agents/project.ts";
 import { memberCredentials } from "../../auth/identity.ts";
 import { operatorCredentials, withClient } from "../../connection/operator.ts";
 import { withSession } from "../../connection/session.ts";
@@ -32,9 +32,12 @@ export async function withProjectRuns<T>(
   invocation: Invocation<object>,
   use: (runs: Runs, project: string | undefined) => Promise<T>,
 ): Promise<T> {
-  return withRuns(invocation, async (runs, caller) =>
-    use(runs, await checkedWorkspace(invocation, invocation.target(), caller)),
-  );
+  return withRuns(invocation, async (runs, caller) => {
+    const target = invocation.target();
+    const project = await checkedWorkspace(invocation, target, caller);
+    if (project !== undefined && target.auth !== undefined) noteOtherTeams(invocation.out, target, project);
+    return use(runs, project);
+  });
 }
 
 /** Returns text such as ` in /home/me/app`, to end a sentence with. */
