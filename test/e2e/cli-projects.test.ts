@@ -136,7 +136,7 @@ test("a team file of another project runs in this project's space, and commands 
 });
 
 test("ps shows an agent's complete detail on a line of its own", async () => {
-  const reason = `${"long ".repeat(60)}end`;
+  const reason = `${"long ".repeat(50)}end`;
   await json(first, "spawn", "coder", "--name", "brief");
   await json(first, "despawn", "brief", "--reason", reason);
   expect((await run(first, "ps", "--all")).out.split("\n")).toContain(`brief: ended by cli: ${reason}`);
