@@ -19,6 +19,12 @@ export const OWNER = `u_${"a".repeat(26)}`;
 export type OpenTurn = {
   readonly text: string;
   readonly end: (text?: string, tokens?: number) => void;
+  /** Ends the turn with this response, after saying `text`. */
+  readonly respond: (response: object, text?: string) => void;
+  /** Sends a session update. It also works after the turn has ended. */
+  readonly update: (update: object) => void;
+  /** Writes to the agent's standard output. */
+  readonly print: (text: string) => void;
   readonly fail: (message: string) => void;
   /** Resolves with the kind of the selected option, or "cancelled". */
   readonly askPermission: (toolCall: object) => Promise<string>;
@@ -41,7 +47,12 @@ export type TestAgent = {
 };
 
 export type Runners = {
-  readonly start: (name: string, persona?: Partial<Persona>, timings?: Launch["timings"]) => Promise<TestAgent>;
+  readonly start: (
+    name: string,
+    persona?: Partial<Persona>,
+    timings?: Launch["timings"],
+    cwd?: string,
+  ) => Promise<TestAgent>;
   readonly stopAll: () => Promise<void>;
 };
 
@@ -68,13 +79,17 @@ async function playAgent(
       "session/prompt": ({ prompt }: { prompt: [{ text: string }] }) =>
         new Promise((resolve, reject) => {
           cancel = () => resolve({ stopReason: "cancelled" });
+          const update = (sent: object): void => peer.notify("session/update", { sessionId, update: sent });
+          const respond = (response: object, text = ""): void => {
+            update({ sessionUpdate: "agent_message_chunk", content: { type: "text", text } });
+            resolve(response);
+          };
           events.emit("turn", {
             text: prompt[0].text,
-            end: (text = "", totalTokens) => {
-              const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text } };
-              peer.notify("session/update", { sessionId, update });
-              resolve({ stopReason: "end_turn", usage: { totalTokens } });
-            },
+            end: (text, totalTokens) => respond({ stopReason: "end_turn", usage: { totalTokens } }, text),
+            respond,
+            update,
+            print: (text) => void socket.write(text),
             fail: (message) => reject(new Error(message)),
             askPermission: async (toolCall) => {
               const params = { sessionId, options, toolCall: { toolCallId: "1", ...toolCall } };
@@ -101,7 +116,7 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
   const root = mkdtempSync(join(tmpdir(), "cotal-runners-"));
   const started: Runner[] = [];
   const closers: (() => void)[] = [];
-  const start: Runners["start"] = async (name, fields = {}, timings = {}) => {
+  const start: Runners["start"] = async (name, fields = {}, timings = {}, cwd = root) => {
     const dir = join(root, name);
     const { close, ...played } = await playAgent(`${dir}.sock`);
     closers.push(close);
@@ -113,7 +128,7 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
     const launch: Launch = {
       persona: { name, command, permissions: "ask", instructions: "", metadata: {}, ...channels, ...fields },
       access: { servers: [space.url], space: "main", name, credentials: { kind: "static", text }, ...role },
-      cwd: root,
+      cwd,
       timings: { batchMs: 20, retryMs: 10, quietMs: 50, ...timings },
       build: process.env[BUILD_DIRECTORY],
     };

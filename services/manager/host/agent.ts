@@ -86,7 +86,9 @@ export class Agent {
       detail:
         this.problem ??
         (this.record.standby === "on" ? "stopped until its pools have work" : undefined) ??
-        (end === undefined ? (status.reason ?? status.warning ?? status.failure?.message) : undefined),
+        (end === undefined
+          ? [status.reason ?? status.failure?.message, status.warning].filter(Boolean).join("; ") || undefined
+          : undefined),
       // `goal` is the spawn action that created the agent.
       persona: goal.args.persona,
       personaVersion,

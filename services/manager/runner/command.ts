@@ -76,12 +76,23 @@ function isExecutable(path: string): boolean {
  * the program runs as an operating system user other than the manager's.
  */
 export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.ProcessEnv): AgentCommand {
-  const { persona, access, user } = launch;
+  const { persona, access, user, cwd, build } = launch;
   const found = checkLaunch(persona, launch.cwd, managerEnv);
   const { driver, configure } = PRESETS[found.preset];
-  const env = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
+  const env = {
+    ...agentEnvironment(persona, found.preset, managerEnv, user !== undefined),
+    ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
+  };
   const write = (name: string, text: string): string => replaceFile(join(dir, name), text, user);
-  const configured = configure?.({ persona, env, write, instructions: baseInstructions(launch) });
+  const configured = configure?.({
+    persona,
+    cwd,
+    build,
+    env,
+    write,
+    file: found.file,
+    instructions: baseInstructions(launch),
+  });
   const mcp = { command: process.execPath, args: [runnerProgram("bridge/main", launch.build), socketPath(dir, "mcp")] };
   const options = Object.entries(persona.launchOptions ?? {}).map(
     ([name, value]) => (name.startsWith("-") ? name : `--${name}`) + (value === "true" ? "" : `=${value}`),
@@ -96,7 +107,6 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     env: {
       ...env,
       ...configured?.env,
-      ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
       COTAL_AGENT_NAME: access.name,
       ...(driver === "program"
         ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) }

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Persona, PresetName } from "../../../shared/agents/persona.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
-import type { Environment } from "./presets.ts";
+import type { Environment } from "./presets/preset.ts";
 import { PROGRAMS } from "./programs.ts";
 
 /** Matches exactly the names in the space-separated patterns. */

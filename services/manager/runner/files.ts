@@ -106,7 +106,7 @@ export function writeAccess(dir: string, access: AgentAccess, user?: OsUser): vo
  * Returns a program's path in `build`, a directory of built programs, or by default in this installation. Searches
  * upwards, because the bundler may place this module at any depth below the root.
  */
-export function runnerProgram(name: "main" | "bridge/main" | "scripted/main", build?: string): string {
+export function runnerProgram(name: "main" | `${string}/main`, build?: string): string {
   if (build !== undefined) return join(build, `services/manager/runner/${name}.js`);
   const file = `services/manager/runner/${name}${extname(import.meta.filename)}`;
   for (let root = import.meta.dirname; root !== dirname(root); root = dirname(root)) {

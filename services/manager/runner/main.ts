@@ -10,9 +10,9 @@ import type { Controls, RunnerContext, StopReason } from "./context.ts";
 import { dispatch } from "./control/dispatch.ts";
 import { DEFAULT_TIMINGS, type Failure, type RunnerInput } from "./control/protocol.ts";
 import { serveControl, toFailure } from "./control/socket.ts";
-import { startChild } from "./drivers/child.ts";
+import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
-import { PRESETS } from "./presets.ts";
+import { PRESETS, presetWarnings } from "./presets.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 
@@ -53,7 +53,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
   withTimeout(startAgent(context), startMs, () =>
     notExecuted(
       ErrorCode.DeadlineExceeded,
-      `${input.launch.access.name} was not ready after ${startMs / 1000} s`,
+      `${input.launch.access.name} was not ready after ${startMs / 1000} s${lastOutput(context)}`,
       "check that its program speaks ACP, and run cotal doctor",
     ),
   ).then(controls.resolve, context.fail);
@@ -67,6 +67,9 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
 
 /** Imports on demand, so that the agent program starts while the SDK loads, and an SDK program's runner stays small. */
 async function startAgent(context: RunnerContext): Promise<Controls> {
+  for (const warning of presetWarnings(context.preset, { ...context.launch, env: context.command.env })) {
+    context.status.warn(warning, warning);
+  }
   const child = context.preset.driver === "terminal" ? undefined : await startChild(context);
   if (context.preset.driver === "program") {
     context.status.set({ state: "idle" });

@@ -9,13 +9,18 @@ export type StatusBoard = {
   readonly set: (change: Partial<RunnerStatus>) => void;
   /** Like `set`, but also writes the file. */
   readonly save: (change: Partial<RunnerStatus>) => void;
+  /** Sets or clears the warning about one `subject`. The status shows all warnings together. */
+  readonly warn: (subject: string, text: string | undefined) => void;
   /** Calls `listener` now and after each change. */
   readonly watch: (listener: (status: RunnerStatus) => void, signal: AbortSignal) => void;
 };
 
 export function openStatus(dir: string): StatusBoard {
   const listeners = new Set<(status: RunnerStatus) => void>();
-  let status = readStatus(dir);
+  const warnings = new Map<string, string | undefined>();
+  /** As it was set. `status` differs in that an agent with an open permission request is always `waiting`. */
+  let given = readStatus(dir);
+  let status = given;
   let scheduled: NodeJS.Immediate | undefined;
   let announced = "";
   const announce = (): void => {
@@ -25,7 +30,9 @@ export function openStatus(dir: string): StatusBoard {
     announced = text;
   };
   const set: StatusBoard["set"] = (change) => {
-    status = { ...status, ...change };
+    given = { ...given, ...change };
+    const isWaiting = given.permissions.length > 0 && given.state !== "starting" && given.state !== "stopped";
+    status = isWaiting ? { ...given, state: "waiting" } : given;
     scheduled ??= setImmediate(announce);
   };
   return {
@@ -34,6 +41,10 @@ export function openStatus(dir: string): StatusBoard {
     save: (change) => {
       set(change);
       replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
+    },
+    warn: (subject, text) => {
+      const texts = [...warnings.set(subject, text).values()].filter((warning) => warning !== undefined);
+      set({ warning: texts.join("; ") || undefined });
     },
     watch: (listener, signal) => {
       listeners.add(listener);

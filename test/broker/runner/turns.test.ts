@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
 import type { InboxItem, Session } from "../../../shared/client/index.ts";
 import { sourceFile } from "../../support/programs.ts";
-import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
+import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
 import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
@@ -44,6 +44,10 @@ describe("an ACP agent", () => {
     await ann.dm(agent.id, text);
     return agent.nextTurn();
   };
+  const finish = async (turn: OpenTurn): Promise<void> => {
+    turn.end("finished");
+    expect((await nextMessage(ann)).text).toBe("finished");
+  };
 
   beforeAll(async () => {
     const channels = {
@@ -81,7 +85,7 @@ describe("an ACP agent", () => {
   test("a reply, and a request that a tool has answered, get no automatic reply", async () => {
     const turn = await turnFor("question");
     await agent.tool("cotal_dm", { to: from, text: "by tool" });
-    turn.end("unwanted");
+    turn.end("by tool");
     const answer = await nextMessage(ann);
     expect(answer).toMatchObject({ text: "by tool", replyTo: expect.any(String) as string });
     await ann.dm(agent.id, "thanks", { replyTo: answer.id });
@@ -102,6 +106,7 @@ describe("an ACP agent", () => {
     const next = await agent.nextTurn();
     expect(next.text).toContain("unrelated");
     next.end();
+    expect((await nextMessage(ann)).text).toBe("main ended its turn without an answer; see cotal logs main");
   });
 
   test("a peer's own question is not taken for its answer, but an answer without replyTo is", async () => {
@@ -149,7 +154,7 @@ describe("an ACP agent", () => {
     const reads = [await agent.tool("cotal_history", { channel: "news" }), await agent.tool("cotal_roster", {})];
     expect(reads).toMatchObject([{ ok: true }, { ok: true }]);
     expect(JSON.stringify([turn.text, reads])).not.toMatch(/foreign|\.eve/);
-    turn.end();
+    await finish(turn);
   });
 
   test("a message that fails three times is set aside, but provider errors do not count", async () => {
@@ -192,7 +197,7 @@ describe("an ACP agent", () => {
     expect(request?.detail).not.toContain("hunter22");
     await agent.runner.call("decide", { id: request?.id ?? "", allow: true });
     expect(await decided).toBe("allow_once");
-    turn.end();
+    await finish(turn);
   });
 
   test("a workflow turn carries its prompt, runs once per id, and can be handed off or cancelled", async () => {
@@ -237,7 +242,7 @@ describe("an ACP agent", () => {
     const other = await sessions.minted({ owner: OWNER, actor: "other", role: "review" });
     expect((await nextMessage(other)).text).toBe("while busy");
     await other.drain();
-    busy.end();
+    await finish(busy);
     const { id } = await ann.ask("review", "while idle");
     (await holder.nextTurn()).end("reviewed");
     expect(await nextMessage(ann)).toMatchObject({ text: "reviewed", replyTo: id });

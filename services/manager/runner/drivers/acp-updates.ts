@@ -1,29 +1,45 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
-import type { Transcript } from "../transcript.ts";
+import type { RunnerContext } from "../context.ts";
+import { collectText } from "../long-text.ts";
+import { mustAsk } from "../presets/preset.ts";
 import { tokensOf } from "./vendors.ts";
 
-const MAX_TEXT_LENGTH = 100_000;
 const MAX_INPUT_LENGTH = 500;
+const CHANGES_FILES: readonly unknown[] = ["edit", "delete", "move"];
+
+/** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
+export type Collected = {
+  readonly text: string;
+  /** When `text` was written, on the clock of `performance.now()`. */
+  readonly writtenAt: number;
+  readonly tokens: number | undefined;
+  readonly usedTools: boolean;
+  /** Whether the last passage is blank. */
+  readonly endedSilently: boolean;
+};
 
 export type TurnUpdates = {
   readonly add: (update: SessionUpdate) => void;
-  /** Fills in a tool call's fields from earlier updates, because a permission request may give only its id. */
-  readonly complete: (toolCall: ToolCallUpdate) => ToolCallUpdate;
-  /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
-  readonly finish: () => { readonly text: string; readonly tokens: number | undefined };
+  /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
+  readonly asked: (toolCall: ToolCallUpdate) => ToolCallUpdate;
+  /** Returns what has been collected since the last call. */
+  readonly finish: () => Collected;
 };
 
-export function collectUpdates(transcript: Transcript): TurnUpdates {
+export function collectUpdates({ transcript, status, launch: { persona } }: RunnerContext): TurnUpdates {
   const running = new Map<string, ToolCallUpdate>();
-  let passage = "";
-  let text = "";
-  let tokens: number | undefined;
-  const complete: TurnUpdates["complete"] = (call) => ({ ...running.get(call.toolCallId), ...call });
+  const passage = collectText();
+  const nothing: Collected = { text: "", writtenAt: 0, tokens: undefined, usedTools: false, endedSilently: true };
+  let collected = nothing;
+  let chunkAt = 0;
+  let hasAsked = false;
+  const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
   const endPassage = (): void => {
-    transcript.add("text", passage);
-    text = passage.trim() || text;
-    passage = "";
+    const text = passage.take();
+    transcript.add("text", text);
+    const isBlank = text.trim() === "";
+    collected = { ...collected, endedSilently: isBlank, ...(isBlank ? {} : { text: text.trim(), writtenAt: chunkAt }) };
   };
   const trackTool = (update: ToolCallUpdate): void => {
     const call = complete(update);
@@ -32,25 +48,38 @@ export function collectUpdates(transcript: Transcript): TurnUpdates {
       endPassage();
       transcript.add("tool", title);
     }
+    collected = { ...collected, usedTools: true };
     running.set(call.toolCallId, call);
     if (call.status !== "completed" && call.status !== "failed") return;
     running.delete(call.toolCallId);
     // Most agents report the input only after they have announced the call.
-    const input = call.rawInput === undefined ? "" : transcript.clean(JSON.stringify(call.rawInput), MAX_INPUT_LENGTH);
-    transcript.add("tool", `${title}: ${call.status} ${input}`);
+    const input = JSON.stringify(transcript.redactValue(call.rawInput)) ?? "";
+    transcript.add("tool", `${title}: ${call.status} ${transcript.clean(input, MAX_INPUT_LENGTH)}`);
+    // Agents do not all give a request the id of its call, so any request in the turn counts.
+    if (call.status === "completed" && CHANGES_FILES.includes(call.kind) && mustAsk(persona) && !hasAsked) {
+      status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
+    }
   };
   return {
     add: (update) => {
       if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
       if (update.sessionUpdate !== "agent_message_chunk") return;
-      if (update.content.type === "text") passage += update.content.text.slice(0, MAX_TEXT_LENGTH - passage.length);
+      if (update.content.type === "text" && update.content.text !== "") {
+        passage.add(update.content.text);
+        chunkAt = performance.now();
+      }
       const used = tokensOf(update);
-      if (used !== undefined) tokens = (tokens ?? 0) + used;
+      if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
     },
-    complete,
+    asked: (call) => {
+      hasAsked = true;
+      return complete(call);
+    },
     finish: () => {
       endPassage();
-      return { text, tokens };
+      const result = collected;
+      collected = nothing;
+      return result;
     },
   };
 }

@@ -104,7 +104,7 @@ async function stopProgram(context: RunnerContext, pid: number, exited: Promise<
 }
 
 /** An agent that fails to start leaves no log to read, so its error quotes the program's last output. */
-function lastOutput({ dir, transcript }: RunnerContext): string {
+export function lastOutput({ dir, transcript }: RunnerContext): string {
   transcript.flush();
   const entries = readTranscript(dir, { limit: 5 });
   const output = entries.slice(entries.findLastIndex(({ kind }) => kind !== "output") + 1);

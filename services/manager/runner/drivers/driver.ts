@@ -4,14 +4,30 @@ import type { PresenceCondition } from "../../../../shared/protocol/chat/presenc
 export type ConditionCode = PresenceCondition["code"];
 
 export type PromptResult = { readonly tokens?: number | undefined } & (
-  | { readonly ended: "normally"; readonly text: string }
+  | {
+      readonly ended: "normally";
+      readonly text: string;
+      /** When the agent wrote the text, on the clock of `performance.now()`. */
+      readonly writtenAt?: number;
+      /** Why the agent stopped before it had finished, as in "the model refused". */
+      readonly stoppedEarly?: string | undefined;
+      /** Set if the agent wrote nothing after its last tool call. */
+      readonly endedSilently?: boolean;
+    }
   /** `outage` is set if the model's provider is at fault, not the prompt. */
   | { readonly ended: "with-error"; readonly message: string; readonly outage?: ConditionCode | undefined }
 );
+
+/** Receives what an agent does between turns, as when a command that it started in the background has finished. */
+export type BackgroundListener = {
+  readonly busy: (isBusy: boolean) => void;
+  readonly text: (text: string) => void;
+};
 
 export type Driver = {
   /** Runs one turn. Never rejects. */
   readonly prompt: (text: string) => Promise<PromptResult>;
   /** Asks the agent to end its turn early. */
   readonly cancel: () => void;
+  readonly onBackground?: (listener: BackgroundListener) => void;
 };

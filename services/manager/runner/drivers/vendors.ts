@@ -1,4 +1,5 @@
-/** Reads what ACP leaves to each vendor: the cause of an error, token counts, and which tool wants permission. */
+/** Reads what ACP leaves to each vendor: the cause of an error or an early stop, token counts, and which tool wants permission. */
+import type { PromptResponse } from "@agentclientprotocol/sdk";
 import type { ConditionCode } from "./driver.ts";
 
 /** ACP's JSON-RPC error code for a missing sign-in. */
@@ -9,29 +10,88 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ["auth", /^40[13]$/, /api[ _-]?key|unauthori[sz]ed|unauthenticated|authentication/i],
   ["billing", /^402$/, /insufficient[ _](?:quota|balance|credits)|credit balance/i],
   ["rate_limit", /^429$/, /rate[ _-]?limit|usage limit|quota|too many requests|resource[ _]exhausted/i],
-  ["overloaded", /^(?:503|529)$/, /overloaded|service unavailable/i],
+  ["overloaded", /^(?:503|529)$/, /overloaded|service (?:is |temporarily )?unavailable|high demand|at capacity/i],
   ["model", /^404$/, /model[ _]not[ _]found/i],
   [
     "server",
     /^50[024]$/,
-    /fetch failed|connection error|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
+    /internal server error|bad gateway|gateway time-?out|fetch failed|connection error|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
   ],
 ];
 const HTTP_STATUS = /(?:status|code|error|http|details)\W{1,6}([45]\d\d)\b/i;
 
-function at(value: unknown, ...path: string[]): unknown {
+const CONTEXT_FULL =
+  /prompt is too long|input is too long|context[ _](?:window|length)|maximum context|token count.{0,40}exceeds|request[ _](?:is )?too[ _]large/i;
+const OUTPUT_LIMIT = /max_output_tokens|output token maximum/i;
+const REFUSED = /content_filter|usage polic/i;
+const CONVERSATION_ENDED =
+  /session (?:not found|has ended)|start a new session|process (?:has )?exited|connection to codex was lost/i;
+const EARLY_STOPS: Readonly<Record<string, string>> = {
+  refusal: "the model refused",
+  max_tokens: "the model reached its token limit",
+  max_turn_requests: "the agent reached its limit of requests in one turn",
+  cancelled: "the agent cancelled the turn, as some do when a request is denied",
+};
+
+export type Explained = {
+  readonly message: string;
+  /** Set if the model's provider is at fault. */
+  readonly outage?: ConditionCode | undefined;
+  /** Set if the conversation can take no more prompts. */
+  readonly conversation?: "full" | "ended" | undefined;
+};
+
+/** Reads a nested field of a vendor's JSON. */
+export function at(value: unknown, ...path: string[]): unknown {
   return path.reduce<unknown>((inner, key) => (inner instanceof Object ? Reflect.get(inner, key) : undefined), value);
 }
 
-export function explainError(error: unknown): { message: string; outage: ConditionCode | undefined } {
+export function explainError(error: unknown): Explained {
   const code = at(error, "code");
   const data = at(error, "data", "details") ?? (code === AUTH_REQUIRED ? "" : at(error, "data")) ?? "";
   const message = [at(error, "message"), typeof data === "string" ? data : JSON.stringify(data)]
     .filter(Boolean)
     .join(": ");
+  if (CONVERSATION_ENDED.test(message)) return { message, conversation: "ended" };
   const status = typeof code === "number" && code > 0 ? String(code) : (HTTP_STATUS.exec(message)?.[1] ?? "");
+  // A limit of tokens per minute can have the same wording.
+  if (CONTEXT_FULL.test(message) && status !== "429") return { message, conversation: "full" };
   const row = OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
   return { message, outage: row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined) };
+}
+
+/** Says how a turn with a response ended: normally, early, or with an error that the vendor reports in the response. */
+export function endingOf(
+  response: PromptResponse,
+  output: { readonly text: string; readonly usedTools: boolean },
+): Explained | { readonly stoppedEarly: string | undefined } {
+  const failure = at(response, "_meta", "jetbrains", "air", "sessionFailure");
+  if (at(failure, "severity") === "error") return explainFailure(failure);
+  const { stopReason } = response;
+  // Gemini CLI stops like this when the prompt does not fit in the conversation.
+  if (stopReason === "max_tokens" && output.text === "" && !output.usedTools) {
+    return { message: "the conversation is too long", conversation: "full" };
+  }
+  return { stoppedEarly: stopReason === "end_turn" ? undefined : (EARLY_STOPS[stopReason] ?? stopReason) };
+}
+
+/** Some agents report a refusal or a token limit as an error. Repeating the turn would not help. */
+export function earlyStopIn(message: string): string | undefined {
+  if (OUTPUT_LIMIT.test(message)) return EARLY_STOPS["max_tokens"];
+  return REFUSED.test(message) ? EARLY_STOPS["refusal"] : undefined;
+}
+
+/** Reads Codex's report of a failed turn. Its category decides only if its text does not. */
+function explainFailure(failure: unknown): Explained {
+  const explained = explainError({ message: at(failure, "title"), data: at(failure, "details") });
+  if (explained.outage !== undefined || explained.conversation !== undefined) return explained;
+  const category = at(failure, "category");
+  const actions = at(failure, "actions");
+  const needsNew = Array.isArray(actions) && actions.includes("new_session");
+  if (category === "limit")
+    return { ...explained, ...(needsNew ? { conversation: "full" } : { outage: "rate_limit" }) };
+  if (category === "access") return { ...explained, outage: "auth" };
+  return { ...explained, outage: category === "connection" ? "server" : undefined };
 }
 
 /** Returns the tokens that a prompt response or a session update reports. */
@@ -45,6 +105,10 @@ export function isOwnTool(toolCall: unknown, tools: readonly string[]): boolean 
   const meta = at(toolCall, "_meta");
   const gemini = at(meta, "gemini-cli", "mcp");
   if (at(gemini, "server_name") === "cotal") return tools.some((tool) => tool === at(gemini, "tool_name"));
+  // Only Codex's adapter sets this mark, and it then writes the input too.
+  if (at(meta, "is_mcp_tool_call") === true && at(toolCall, "rawInput", "server") === "cotal") {
+    return tools.some((tool) => tool === at(toolCall, "rawInput", "tool"));
+  }
   const name = at(meta, "toolName") ?? at(meta, "claudeCode", "toolName");
   return tools.some((tool) => name === `mcp__cotal__${tool}`);
 }

@@ -32,7 +32,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
     ]);
     const tools = [...TOOLS, ...turnTools(host.promise)];
     names = tools.map(({ name }) => name);
-    if (status.get().warning === warning) status.set({ warning: undefined });
+    status.warn("tools", undefined);
     const closed = new AbortController();
     socket.on("close", () => closed.abort());
     await serveTools(
@@ -64,7 +64,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
       // The scripted agent connects only when it needs a tool.
       if (preset.driver !== "acp" || context.command.preset === "scripted") return;
       setTimeout(() => {
-        if (names.length === 0) status.set({ warning });
+        if (names.length === 0) status.warn("tools", warning);
       }, context.timings.toolsMs);
     },
   };

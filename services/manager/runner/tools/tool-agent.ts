@@ -64,7 +64,7 @@ function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
       const send: Send = (linked) => session.dm(to, content, linked);
       const turn = host.turn();
       return turn?.request?.from === to
-        ? sendAnswer(turn, turn.request, send, options)
+        ? sendAnswer(turn, turn.request, content, send, options)
         : sendQuestion(host, send, options, to);
     },
     ask: (role, content, options = {}) => sendQuestion(host, (linked) => session.ask(role, content, linked), options),
@@ -76,14 +76,20 @@ function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
       const mentions = options.mentions ?? (typeof content === "string" ? extractMentions(content) : []);
       const asksAnother =
         options.replyTo !== turn.request.id && mentions.some((other) => other.toLowerCase() !== name.toLowerCase());
-      return asksAnother ? sendQuestion(host, send, options) : sendAnswer(turn, turn.request, send, options);
+      return asksAnother ? sendQuestion(host, send, options) : sendAnswer(turn, turn.request, content, send, options);
     },
   };
 }
 
-async function sendAnswer(turn: Turn, request: Request, send: Send, options: MessageOptions): Promise<Sent> {
+async function sendAnswer(
+  turn: Turn,
+  request: Request,
+  content: unknown,
+  send: Send,
+  options: MessageOptions,
+): Promise<Sent> {
   const sent = await send({ ...options, replyTo: request.id });
-  turn.answered = true;
+  turn.answer = { content, at: performance.now() };
   return sent;
 }
 
@@ -97,6 +103,7 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   const recorded = send({ ...(replyTo === request?.id ? withoutReplyTo : options), contextId: turn.key }).then(
     (sent) => {
       if (request === undefined) return sent;
+      turn.hasAskedPeer = true;
       pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
       store.save();
       return sent;
@@ -138,7 +145,10 @@ function turnInbox(host: ToolHost): BatchInbox {
             ? [...turn.inputs, ...inputs]
             : turn.inputs.filter((input) => !inputs.includes(input));
           // What the model told the requester before it read this reply was not yet the answer.
-          if (inputs.some(({ request }) => request !== undefined)) turn.answered = false;
+          if (inputs.some(({ request }) => request !== undefined)) {
+            turn.answer = undefined;
+            turn.hasAskedPeer = false;
+          }
         },
       };
     },

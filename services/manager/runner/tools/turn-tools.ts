@@ -3,8 +3,8 @@ import { z } from "zod";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/protocol/base/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
+import { fitAnswer } from "../long-text.ts";
 import { parseAnswer } from "../turns/answers.ts";
-import { MAX_NOTE_LENGTH } from "../turns/workflow.ts";
 import type { ToolHost } from "./tool-agent.ts";
 
 export function turnTools(started: Promise<ToolHost>): Tool[] {
@@ -25,7 +25,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
       input: z.object({
         status: z.enum(["done", "blocked", "handoff"]),
         to: z.string().max(128).optional().describe("For a handoff: the agent's name"),
-        note: z.string().max(MAX_NOTE_LENGTH).optional(),
+        note: z.string().optional(),
       }),
       run: ({ status, to = "", note = "" }) =>
         settle(({ schema }) => {
@@ -34,7 +34,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
           return {
             status,
             ...(status === "handoff" ? { to } : {}),
-            ...(note === "" ? {} : { note: note.toWellFormed() }),
+            ...(note === "" ? {} : { note: fitAnswer(note) }),
           };
         }),
     }),

@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
+import { describeToolCall } from "./tool-call-text.ts";
 
 const MAX_OPEN = 16;
 const MAX_TITLE_LENGTH = 2000;
@@ -25,8 +26,6 @@ export function createPermissions({ launch, status, transcript, timings }: Runne
     { request: PermissionRequest; settle: (allow: boolean | undefined, how: string) => void }
   >();
   const publish = (): void => {
-    const { state } = status.get();
-    if (state === "working" || state === "waiting") status.set({ state: open.size > 0 ? "waiting" : "working" });
     status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
   };
   const ask = (title: string, detail: string): Promise<boolean | undefined> =>
@@ -45,14 +44,13 @@ export function createPermissions({ launch, status, transcript, timings }: Runne
       publish();
     });
   return {
-    request: async ({ title, kind, rawInput, content, locations }) => {
+    request: async (call) => {
       const policy = launch.persona.permissions;
-      const name = transcript.clean(title ?? "", MAX_TITLE_LENGTH) || "a tool call";
+      const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
       if (policy === "ask" && open.size < MAX_OPEN) {
-        // The name is shortened and cleaned, and some agents put the command only in the title.
-        const call = { title: title === name ? undefined : title, kind, locations, input: rawInput ?? content };
-        const detail = transcript.redactWords(JSON.stringify(call));
-        if (Buffer.byteLength(JSON.stringify(name + detail)) <= MAX_CALL_BYTES) return ask(name, detail);
+        const detail = describeToolCall(call, name, transcript);
+        if (detail !== undefined && Buffer.byteLength(JSON.stringify(name + detail)) <= MAX_CALL_BYTES)
+          return ask(name, detail);
         transcript.add("permission", `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes: ${name}`);
         return false;
       }

@@ -38,3 +38,16 @@ export function workflowLine({ from, run, prompt, schema }: WorkflowTurn, proble
   const kind = schema === undefined ? "turn" : "ask";
   return jsonLine({ kind, from, run, text: prompt, schema, lastAttempt: problem });
 }
+
+/**
+ * Agent programs replace `@path` in a prompt with that file, without asking. This writes `@` and the characters in
+ * `also` as JSON escapes in the prompt's JSON lines, which hold all text from peers.
+ */
+export function withoutMentions(prompt: string, also = ""): string {
+  const special = new RegExp(`[@${also}]`, "g");
+  const escape = (character: string): string => `\\u00${character.charCodeAt(0).toString(16)}`;
+  return prompt
+    .split("\n")
+    .map((line) => (line.startsWith('{"kind":') ? line.replace(special, escape) : line))
+    .join("\n");
+}

@@ -7,12 +7,11 @@ import type { Session } from "../../../../shared/client/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import { MAX_NAME_LENGTH } from "../../../../shared/protocol/base/grammar.ts";
 import { AUTOMATIC_PART, type Part, text } from "../../../../shared/protocol/chat/parts.ts";
+import { fitAnswer } from "../long-text.ts";
 import type { Delegation, Request } from "./store.ts";
 
 /** How long a direct message without `replyTo` is taken as the answer to an open question. */
 const UNMARKED_REPLY_MS = 10 * 60_000;
-/** At six bytes per escaped character, this still fits in one message. */
-const MAX_REPLY_LENGTH = 40_000;
 const MAX_ID_LENGTH = 256;
 
 /** People send as the actor `cli`, and expect an answer to their replies too. */
@@ -54,8 +53,7 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
 
 /** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
 export async function sendAutomatic(session: Session, request: Request, body: string): Promise<void> {
-  const shortened = body.length > MAX_REPLY_LENGTH ? `${body.slice(0, MAX_REPLY_LENGTH)}\n[truncated]` : body;
-  const parts: Part[] = [text(shortened.toWellFormed()), { kind: AUTOMATIC_PART }];
+  const parts: Part[] = [text(fitAnswer(body)), { kind: AUTOMATIC_PART }];
   const options = { replyTo: request.id };
   if (request.channel !== undefined) {
     try {
@@ -68,11 +66,10 @@ export async function sendAutomatic(session: Session, request: Request, body: st
   await session.dm(request.from, parts, options);
 }
 
-/** Tells a sender privately why a request was not handled. */
-export function sendRefusal(session: Session, request: Request, why: string): Promise<void> {
-  return sendAutomatic(
-    session,
-    { ...request, channel: undefined },
-    `${session.me.name} did not handle your message: ${why}`,
-  );
+/** Tells a sender privately what became of a request. `what` continues a sentence that starts with the agent's name. */
+export function sendNotice(session: Session, request: Request, what: string): Promise<void> {
+  return sendAutomatic(session, { ...request, channel: undefined }, `${session.me.name} ${what}`);
 }
+
+export const sendRefusal = (session: Session, request: Request, why: string): Promise<void> =>
+  sendNotice(session, request, `did not handle your message: ${why}`);

@@ -10,7 +10,7 @@ import { timerDelay } from "../../../../shared/async/wait.ts";
 import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { reachedLimit } from "./limits.ts";
-import { Turn, type TurnContext } from "./turn.ts";
+import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 
 /** Why no turn may start, and until when. */
 type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
@@ -23,6 +23,9 @@ export class Scheduler {
   #turn: Turn | undefined;
   /** The last turn, if it failed and its inputs will be tried again. `count` is the number of failures in a row. */
   #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
+  /** The latest turn that someone waited for. Text that the agent writes between turns is for that person. */
+  #lastRequested: Turn | undefined;
+  #worksInBackground = false;
   #timer: NodeJS.Timeout | undefined;
   #fetchesRole = false;
   #roleChange: Promise<void> = Promise.resolve();
@@ -31,6 +34,13 @@ export class Scheduler {
     this.#context = context;
     this.#driver = driver;
     context.queue.on("added", () => this.#advance());
+    driver.onBackground?.({
+      text: (text) => void this.#lastRequested?.followUp(text),
+      busy: (isBusy) => {
+        this.#worksInBackground = isBusy;
+        this.#advance();
+      },
+    });
     this.#advance();
   }
 
@@ -67,6 +77,7 @@ export class Scheduler {
   /** Cancels the running turn, or the one that waits to be retried. */
   interrupt(): void {
     if (this.#turn !== undefined) return this.#turn.cancel("interrupted");
+    if (this.#worksInBackground) this.#driver.cancel();
     const turn = this.#retry?.turn;
     if (turn === undefined || !this.#context.queue.all().some(({ key }) => key === turn.key)) return;
     this.#start(turn, () => turn.setAside("cancelled", "its turn was interrupted"));
@@ -85,7 +96,8 @@ export class Scheduler {
     if (this.#turn !== undefined || stopping.aborted) return;
     clearTimeout(this.#timer);
     const delay = this.#delay();
-    const next = queue.next(timings.batchMs);
+    // A prompt would mix the answer of the work in the background with its own.
+    const next = this.#worksInBackground ? undefined : queue.next(timings.batchMs);
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
       const turn = new Turn(this.#context, this.#driver, next.inputs);
       return this.#start(turn, () => turn.run());
@@ -95,13 +107,15 @@ export class Scheduler {
       this.#timer = setTimeout(() => this.#advance(), timerDelay(Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
-    status.set({ state: isPaused ? "paused" : delay === undefined ? "idle" : "working", reason: delay?.reason });
-    this.#updateRole(delay === undefined);
+    const isIdle = delay === undefined && !this.#worksInBackground;
+    status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
+    this.#updateRole(isIdle);
   }
 
   #start(turn: Turn, run: Turn["run"]): void {
     const { status, timings, fail } = this.#context;
     this.#turn = turn;
+    if (turn.inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested = turn;
     run().then((error) => {
       const count = (this.#retry?.count ?? 0) + 1;
       this.#turn = undefined;
@@ -109,7 +123,7 @@ export class Scheduler {
         turn,
         count,
         code: error.outage ?? "retrying",
-        reason: `${error.outage === undefined ? "retrying" : `provider error (${error.outage})`}: ${error.message}`,
+        reason: `${causeOf(error)}: ${error.message}`,
         until: Date.now() + backoffDelay({ baseMs: timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 }, count - 1),
       };
       this.#advance();
@@ -130,4 +144,9 @@ export class Scheduler {
         transcript.add("runner", `Cannot fetch role requests: ${toCotalError(thrown).message}`),
       );
   }
+}
+
+function causeOf({ outage }: TurnError): string {
+  if (outage === undefined) return "retrying";
+  return outage === "failed" ? "every turn fails" : `provider error (${outage})`;
 }

@@ -39,6 +39,8 @@ export type StoredState = {
   instructed?: string;
   /** The reason, if someone paused the agent. */
   paused?: string | undefined;
+  /** Whether a message was given up after errors, and no turn has succeeded since. */
+  isFailing?: boolean | undefined;
   /** Channels that were joined (true) or left (false) since the spawn. */
   channels: [channel: string, joined: boolean][];
   /** Unacknowledged messages, saved so that the next runner need not wait for the broker to redeliver them. */

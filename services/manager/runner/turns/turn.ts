@@ -18,7 +18,7 @@ import { countTurn } from "./limits.ts";
 import type { Permissions } from "./permissions.ts";
 import { Heading } from "./prompts.ts";
 import { type InputQueue, isPost } from "./queue.ts";
-import { sendAutomatic, sendRefusal } from "./replies.ts";
+import { sendAutomatic, sendNotice, sendRefusal } from "./replies.ts";
 import type { Input, Request, Store } from "./store.ts";
 import type { WorkflowTurns } from "./workflow.ts";
 
@@ -37,10 +37,12 @@ export type TurnContext = RunnerContext & {
 };
 
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
+type TurnEnd = Exclude<PromptResult, TurnError>;
 
 const MAX_FAILURES = 3;
 const DEFAULT_TIMEOUT_MS = 30 * 60_000;
 const TIMEOUT_CHECK_MS = 1000;
+const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
 
 export class Turn {
   /** What the model reads in this turn. The `cotal_inbox` tool appends any that it fetches during the turn. */
@@ -49,8 +51,10 @@ export class Turn {
   readonly key: string;
   /** The message that the turn must answer, if its first input expects an answer. */
   readonly request: Request | undefined;
-  /** Whether the model has answered `request` with a tool. */
-  answered = false;
+  /** The last message that the model sent to the requester with a tool, and when (`performance.now()`). */
+  answer: { readonly content: unknown; readonly at: number } | undefined;
+  /** Whether the model has asked a peer, whose reply will start a turn that answers `request`. */
+  hasAskedPeer = false;
   /** Set by `cotal_yield` and `cotal_answer`. */
   outcome: TurnOutcome | undefined;
 
@@ -73,7 +77,7 @@ export class Turn {
 
   /** Returns the error if the inputs are to be tried again. */
   async run(): Promise<TurnError | undefined> {
-    const { queue, stopping } = this.#context;
+    const { queue, store, status, stopping } = this.#context;
     // If a turn with several inputs fails, the cause is unknown, so each gets a count of 0. The queue retries every
     // input that has a count, even 0, in a turn of its own.
     const failures = this.inputs.length === 1 ? (this.#earlierFailures ?? 0) + 1 : 0;
@@ -86,16 +90,22 @@ export class Turn {
     this.#phase = "settling";
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     const ending = phase === "timed-out" ? timedOut : result;
-    const how = ending.ended === "normally" ? "ended" : `failed: ${ending.message}`;
-    this.#count(phase === "interrupted" ? "was interrupted" : how, result);
+    this.#count(phase === "interrupted" ? "was interrupted" : describe(ending), result);
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
-    if (ending.ended === "normally") return this.#complete(ending.text);
+    if (ending.ended === "normally") return this.#complete(ending);
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
-    else if (failures === MAX_FAILURES)
-      return this.setAside("failed", `its turn failed ${MAX_FAILURES} times (${ending.message})`);
-    return ending;
+    if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
+    // If the previous message failed too, the agent is probably at fault. Giving up would discard its whole queue.
+    if (store.state.isFailing === true && ending !== timedOut) {
+      this.excuse();
+      return { ...ending, outage: "failed" };
+    }
+    const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
+    store.state.isFailing = ending !== timedOut;
+    status.warn("turn", `it gave up its last message: ${why}`);
+    return this.setAside("failed", why);
   }
 
   cancel(why: "interrupted" | "timed-out"): void {
@@ -135,11 +145,11 @@ export class Turn {
     const result = this.#driver.prompt(text);
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 
-    // Time spent waiting for a person's approval does not count.
+    // Time spent waiting for a person does not count.
     let remainingMs = launch.persona.turnTimeout ?? DEFAULT_TIMEOUT_MS;
     const stepMs = Math.min(remainingMs, TIMEOUT_CHECK_MS);
     this.#timer = setInterval(() => {
-      if (status.get().permissions.length === 0 && (remainingMs -= stepMs) <= 0) this.cancel("timed-out");
+      if (status.get().state !== "waiting" && (remainingMs -= stepMs) <= 0) this.cancel("timed-out");
     }, stepMs);
     return result.finally(() => {
       clearTimeout(this.#timer);
@@ -165,14 +175,37 @@ export class Turn {
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   }
 
-  async #complete(text: string): Promise<undefined> {
-    const { session, queue, workflows } = this.#context;
-    if (!this.answered && text !== "" && !(await this.#reply((request) => sendAutomatic(session, request, text))))
-      return;
+  async #complete(ending: TurnEnd): Promise<undefined> {
+    const { queue, workflows, store, status, preset } = this.#context;
+    store.state.isFailing = undefined;
+    status.warn("turn", undefined);
+    if (!(await this.#reply((request) => this.#answer(request, ending)))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
     queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));
-    if (this.outcome === undefined) workflows.settleWithText(this.key, text);
+    const hidden = preset.hidesEarlyStops === true && ending.endedSilently === true ? HIDDEN_STOP : undefined;
+    if (this.outcome === undefined) workflows.settleWithText(this.key, ending.text, ending.stoppedEarly ?? hidden);
     else workflows.settle(this.key, this.outcome);
+  }
+
+  /** Sends the requester what it has not been told yet, or a notice if it would otherwise hear nothing. */
+  async #answer(request: Request, { text, writtenAt = Infinity, stoppedEarly }: TurnEnd): Promise<void> {
+    const { session, preset } = this.#context;
+    // A message that was sent with a tool may only have said that the work has started.
+    const isNew = this.answer === undefined || (writtenAt > this.answer.at && text !== this.answer.content);
+    const note = stoppedEarly === undefined ? "" : `[The agent stopped early: ${stoppedEarly}]`;
+    const body = `${isNew ? text : ""}\n${note}`.trim();
+    if (body !== "") return sendAutomatic(session, request, body);
+    if (this.answer !== undefined || this.hasAskedPeer) return;
+    const notice =
+      preset.driver === "terminal"
+        ? "was given your message, and has gone quiet without answering"
+        : "ended its turn without an answer";
+    return sendNotice(session, request, `${notice}; see cotal logs ${session.me.name}`);
+  }
+
+  /** Sends the requester what the agent wrote after this turn had ended. */
+  async followUp(text: string): Promise<void> {
+    await this.#reply((request) => sendAutomatic(this.#context.session, request, text));
   }
 
   /** Retries through a broker outage, which is cheaper than repeating the turn. Returns false if the runner stops. */
@@ -191,6 +224,11 @@ export class Turn {
     }
     return false;
   }
+}
+
+function describe(ending: PromptResult): string {
+  if (ending.ended === "with-error") return `failed: ${ending.message}`;
+  return ending.stoppedEarly === undefined ? "ended" : `stopped early: ${ending.stoppedEarly}`;
 }
 
 /** Rewrites one of a prompt's JSON lines for the people who read the transcript. */

@@ -6,22 +6,22 @@ import { deferred } from "../../../../shared/async/deferred.ts";
 import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import type { TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
+import { fitAnswer } from "../long-text.ts";
 import { objectIn, parseAnswer } from "./answers.ts";
 import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
 
 const MAX_STORED_RESULTS = 256;
-export const MAX_NOTE_LENGTH = 8000;
 
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
   readonly get: (key: string) => WorkflowTurn | undefined;
   /**
    * Takes the result from the agent's final text, if it called neither the `cotal_yield` nor the `cotal_answer` tool.
-   * An unanswered ask with attempts left is retried.
+   * An unanswered ask with attempts left is retried. `stoppedEarly` says why the agent did not finish.
    */
-  readonly settleWithText: (key: string, text: string) => void;
+  readonly settleWithText: (key: string, text: string, stoppedEarly?: string) => void;
   /** Does nothing unless `key` names an open workflow turn. */
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
@@ -63,10 +63,10 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       return waiting.promise;
     },
     get: (key) => open.get(key)?.turn,
-    settleWithText: (key, text) => {
+    settleWithText: (key, text, stoppedEarly) => {
       const waiting = open.get(key);
       if (waiting === undefined) return;
-      const outcome = outcomeOf(waiting.turn, text);
+      const outcome = outcomeOf(waiting.turn, text, stoppedEarly);
       waiting.attempts += 1;
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
       else enqueue(key, waiting.turn, outcome.note);
@@ -76,8 +76,13 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
 }
 
 /** Only an ask has a `schema`. Its answer is the JSON object in the text. */
-function outcomeOf({ schema }: WorkflowTurn, text: string): TurnOutcome {
-  if (schema === undefined) return { status: "done", note: text.slice(0, MAX_NOTE_LENGTH).toWellFormed() };
+function outcomeOf({ schema }: WorkflowTurn, text: string, stoppedEarly: string | undefined): TurnOutcome {
+  if (stoppedEarly !== undefined) {
+    const note = `The agent stopped early: ${stoppedEarly}.`;
+    if (schema !== undefined) return { status: "unanswered", note };
+    return { status: "blocked", note: fitAnswer(`${note}\n\n${text}`.trim()) };
+  }
+  if (schema === undefined) return { status: "done", note: fitAnswer(text) };
   if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
   try {
     return { status: "answered", value: parseAnswer(objectIn(text), schema) };

@@ -1,0 +1,110 @@
+/**
+ * Opens an ACP agent's conversations, and replaces one that no longer works.
+ *
+ * Invariant: a conversation gets no prompt before its mode is set, whether it is new or reopened.
+ */
+import {
+  type ClientContext,
+  type NewSessionRequest,
+  type NewSessionResponse,
+  PROTOCOL_VERSION,
+  type SessionConfigOption,
+} from "@agentclientprotocol/sdk";
+import type { RunnerContext } from "../context.ts";
+import { cannotAskWarning } from "../presets.ts";
+import { mustAsk } from "../presets/preset.ts";
+import type { Store } from "../turns/store.ts";
+import { explainError } from "./vendors.ts";
+
+export type Conversations = {
+  /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
+  readonly open: (sessionId?: string) => Promise<string>;
+  /** Frees what the agent program holds for a conversation. Never rejects. */
+  readonly close: (sessionId: string) => Promise<void>;
+  /** Call when the agent reports a change of mode. Returns it to the mode in which it asks. */
+  readonly keepAsking: (sessionId: string, mode: string) => Promise<void>;
+};
+
+type Opened = Omit<NewSessionResponse, "sessionId">;
+
+/** The session id that the agent had before this runner started, unless it is to start afresh. */
+export function storedConversation({ launch, command }: RunnerContext, { state }: Store): string | undefined {
+  if (launch.fresh === true) state.conversation = undefined;
+  return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
+}
+
+export async function initialize(context: RunnerContext, agent: ClientContext): Promise<Conversations> {
+  const { launch, command, preset, transcript, status } = context;
+  const { agentCapabilities } = await agent.request("initialize", {
+    protocolVersion: PROTOCOL_VERSION,
+    clientCapabilities: preset.clientMeta === undefined ? {} : { _meta: preset.clientMeta },
+  });
+  const { resume, close } = agentCapabilities?.sessionCapabilities ?? {};
+  const prepare = async (sessionId: string, opened: Opened): Promise<string> => {
+    await selectMode(context, agent, sessionId, opened);
+    await selectModel(context, agent, sessionId, opened.configOptions ?? []);
+    return sessionId;
+  };
+  return {
+    open: async (sessionId) => {
+      const params: NewSessionRequest = {
+        cwd: launch.cwd,
+        mcpServers: [{ name: "cotal", env: [], ...command.mcp }],
+        _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
+      };
+      if (sessionId !== undefined) {
+        try {
+          const reopened = await agent.request(resume ? "session/resume" : "session/load", { ...params, sessionId });
+          transcript.add("runner", "Reopened the conversation");
+          return await prepare(sessionId, reopened ?? {});
+        } catch (error) {
+          transcript.add("runner", `Cannot reopen the conversation: ${explainError(error).message}`);
+          status.warn("conversation", "its conversation could not be reopened, so it started a new one");
+        }
+      }
+      const created = await agent.request("session/new", params);
+      return prepare(created.sessionId, created);
+    },
+    close: async (sessionId) => {
+      // The conversation may have ended already.
+      if (close) await agent.request("session/close", { sessionId }).catch(() => undefined);
+    },
+    keepAsking: async (sessionId, mode) => {
+      const modeId = preset.asks?.mode;
+      // An agent that only plans changes nothing.
+      if (modeId === undefined || !mustAsk(launch.persona) || mode === modeId || mode === "plan") return;
+      await agent.request("session/set_mode", { sessionId, modeId });
+    },
+  };
+}
+
+async function selectMode(
+  { launch: { persona }, preset: { asks }, status }: RunnerContext,
+  agent: ClientContext,
+  sessionId: string,
+  { modes }: Opened,
+): Promise<void> {
+  const modeId = mustAsk(persona) ? asks?.mode : asks?.whenAllowed?.[modes?.currentModeId ?? ""];
+  if (modeId === undefined) return;
+  if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
+    await agent.request("session/set_mode", { sessionId, modeId });
+  } else if (mustAsk(persona)) status.warn("mode", cannotAskWarning(persona));
+}
+
+async function selectModel(
+  { launch: { persona }, preset, status }: RunnerContext,
+  agent: ClientContext,
+  sessionId: string,
+  options: readonly SessionConfigOption[],
+): Promise<void> {
+  const model = preset.passes?.includes("model") === true ? undefined : persona.model;
+  for (const [field, category, value] of [
+    ["model", "model", model],
+    ["variant", "thought_level", persona.variant],
+  ] as const) {
+    if (value === undefined) continue;
+    const configId = options.find((option) => option.category === category)?.id;
+    if (configId === undefined) status.warn(field, `the persona's ${field} is ignored: this agent has no such option`);
+    else await agent.request("session/set_config_option", { sessionId, configId, value });
+  }
+}

@@ -1,0 +1,37 @@
+/** Shortens an agent's text so that it fits in a message or a step's result. */
+
+/** Leaves room for the fields around the text in a result of 240 KiB. */
+const MAX_ANSWER_BYTES = 230 * 1024;
+
+const jsonBytes = (text: string): number => Buffer.byteLength(JSON.stringify(text));
+
+/** Keeps the start, and the end, where a verdict usually is. A mark says how much is missing, including `lost`. */
+export function fitAnswer(answer: string, lost = 0): string {
+  let text = answer.toWellFormed();
+  let half = Math.min(answer.length, MAX_ANSWER_BYTES) / 2;
+  while (jsonBytes(text) > MAX_ANSWER_BYTES) {
+    half = Math.floor(half * 0.95);
+    const mark = `\n[truncated: ${answer.length - 2 * half + lost} characters are missing here]\n`;
+    text = (answer.slice(0, half) + mark + answer.slice(-half)).toWellFormed();
+  }
+  return text;
+}
+
+/** Collects streamed text in bounded memory. `take` returns it as `fitAnswer` would, and starts again. */
+export function collectText(): { readonly add: (chunk: string) => void; readonly take: () => string } {
+  let text = "";
+  let lost = 0;
+  return {
+    add: (chunk) => {
+      text += chunk;
+      if (text.length <= 4 * MAX_ANSWER_BYTES) return;
+      lost += text.length - 2 * MAX_ANSWER_BYTES;
+      text = text.slice(0, MAX_ANSWER_BYTES) + text.slice(-MAX_ANSWER_BYTES);
+    },
+    take: () => {
+      const taken = fitAnswer(text, lost);
+      [text, lost] = ["", 0];
+      return taken;
+    },
+  };
+}

@@ -1,0 +1,65 @@
+/**
+ * Claude Code, through its ACP adapter.
+ *
+ * A repository's settings can approve tools, and can run programs through hooks, MCP servers and the environment. So an
+ * agent that must ask does not load them. It still gets the repository's instructions and the rules that restrict it.
+ */
+import { join } from "node:path";
+import type { Persona } from "../../../../shared/agents/persona.ts";
+import { at } from "../drivers/vendors.ts";
+import { configPath } from "../environment.ts";
+import { type AgentSetup, type Preset, mustAsk, projectDirectories, readVendorSettings } from "./preset.ts";
+
+const OWN_TOOLS = "mcp__cotal";
+
+export const claude: Preset = {
+  driver: "acp",
+  passes: ["model", "tools"],
+  asks: { mode: "default", whenAllowed: { auto: "default" } },
+  configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),
+  sessionMeta: (setup) => ({
+    claudeCode: {
+      options: {
+        allowedTools: [OWN_TOOLS],
+        // Each suggestion costs a request to the model, and nobody would see it.
+        promptSuggestions: false,
+        ...toolOptions(setup.persona),
+        ...(mustAsk(setup.persona) ? askingOptions(setup) : {}),
+      },
+    },
+  }),
+  warnings: ({ persona: { tools = [] } }) => {
+    const partial = tools.filter((tool) => tool.includes("(") || isForeignMcpTool(tool));
+    if (partial.length === 0) return [];
+    return [`the persona's tools can limit only whole built-in tools, so it can use more than ${partial.join(", ")}`];
+  },
+};
+
+const isForeignMcpTool = (tool: string): boolean => tool.startsWith("mcp__") && !tool.startsWith(OWN_TOOLS);
+
+function toolOptions({ tools, disallowedTools }: Persona): object {
+  if (tools === undefined) return { disallowedTools };
+  const builtIn = tools.filter((tool) => !tool.startsWith("mcp__")).map((tool) => tool.replace(/\s*\(.*/s, ""));
+  return { disallowedTools, tools: [...new Set(builtIn)], strictMcpConfig: !tools.some(isForeignMcpTool) };
+}
+
+function askingOptions({ cwd, env }: AgentSetup): object {
+  const directories = projectDirectories(cwd);
+  const settings = [
+    configPath(env, "CLAUDE_CONFIG_DIR", ".claude", "settings.json"),
+    ...directories.flatMap((path) =>
+      ["settings.json", "settings.local.json"].map((file) => join(path, ".claude", file)),
+    ),
+  ].map(readVendorSettings);
+  const rules = (kind: string): unknown[] => settings.flatMap((file) => at(file, "permissions", kind) ?? []);
+  const permissions = { deny: rules("deny"), ask: rules("ask") };
+  return {
+    settingSources: ["user"],
+    additionalDirectories: directories,
+    env: { CLAUDE_CODE_ADDITIONAL_DIRECTORIES_CLAUDE_MD: "1" },
+    allowDangerouslySkipPermissions: false,
+    settings: { permissions, disableAutoMode: "disable", sandbox: { autoAllowBashIfSandboxed: false } },
+    // Makes it ignore the allow rules in the user's own settings and in skills.
+    managedSettings: { allowManagedPermissionRulesOnly: true, permissions },
+  };
+}

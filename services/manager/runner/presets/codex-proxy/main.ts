@@ -1,0 +1,45 @@
+/** Runs Codex for its ACP adapter, and changes the adapter's requests as `../codex.ts` explains. */
+import { spawn } from "node:child_process";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { splitLines } from "../../../../../shared/async/split-lines.ts";
+import type { ProxySettings } from "./settings.ts";
+
+type Request = { params?: { ephemeral?: boolean; config?: { projects?: object } } };
+
+const { command, untrusted } = JSON.parse(process.env["COTAL_CODEX_SETTINGS"] ?? "") as ProxySettings;
+const [file = "", ...args] = command;
+const projects = Object.fromEntries(
+  untrusted.flatMap((path) => [path, realpathSync(path)]).map((path) => [path, { trust_level: "untrusted" }]),
+);
+
+/** Codex does not read the instructions of a project that it does not trust. */
+function projectInstructions(): { developer_instructions?: string } {
+  const texts = untrusted
+    .toReversed()
+    .flatMap((path) => ["AGENTS.override.md", "AGENTS.md"].map((name) => join(path, name)).find(existsSync) ?? [])
+    .map((path) => `Instructions from ${path}:\n\n${readFileSync(path, "utf8")}`);
+  return texts.length === 0 ? {} : { developer_instructions: texts.join("\n\n") };
+}
+
+function changed(line: string): string {
+  const request = JSON.parse(line) as Request;
+  const { config, ephemeral } = request.params ?? {};
+  // Codex answers an unknown method with an error, and the adapter then does without a title.
+  if (ephemeral === true) return JSON.stringify({ ...request, method: "cotal/refused" });
+  if (config?.projects === undefined) return line;
+  Object.assign(config, { projects: { ...config.projects, ...projects } }, projectInstructions());
+  return JSON.stringify(request);
+}
+
+async function* requests(): AsyncGenerator<string> {
+  for await (const line of splitLines(process.stdin)) yield `${changed(line)}\n`;
+}
+
+// The commands that Codex runs must not find this proxy in place of Codex.
+const env = { ...process.env, CODEX_PATH: undefined };
+const codex = spawn(file, [...args, ...process.argv.slice(2)], { env, stdio: ["pipe", "inherit", "inherit"] });
+codex.on("exit", (code) => process.exit(code ?? 1));
+process.on("SIGTERM", () => codex.kill());
+pipeline(requests, codex.stdin).catch(() => codex.kill());

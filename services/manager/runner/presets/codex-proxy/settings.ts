@@ -1,0 +1,7 @@
+/** What the Codex proxy reads from `COTAL_CODEX_SETTINGS`. */
+export type ProxySettings = {
+  /** Starts the real Codex. */
+  readonly command: readonly string[];
+  /** The directories whose `.codex` settings it must ignore, innermost first. */
+  readonly untrusted: readonly string[];
+};

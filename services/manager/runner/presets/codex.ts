@@ -1,0 +1,105 @@
+/**
+ * Codex, through its ACP adapter.
+ *
+ * The adapter does three things that no setting prevents, so it is made to start Codex through `codex-proxy/main.ts`:
+ * - It marks every project as trusted, which lets a repository's `.codex` approve commands and start MCP servers.
+ * - It asks for a title in a second conversation, which has a peer's text and the user's own mode and MCP servers.
+ * - It saves an API key as the user's login.
+ */
+import { chmodSync, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { readTextFile } from "../../../../shared/files/text.ts";
+import { configPath } from "../environment.ts";
+import { runnerProgram } from "../files.ts";
+import type { ProxySettings } from "./codex-proxy/settings.ts";
+import {
+  type Environment,
+  type Preset,
+  type PresetContext,
+  cannotEnforce,
+  mustAsk,
+  projectDirectories,
+} from "./preset.ts";
+
+const ASKING_MODE = "read-only";
+const LAUNCHER = '#!/bin/sh\nexec "$COTAL_CODEX_NODE" "$COTAL_CODEX_PROXY" "$@"\n';
+
+const inCodexHome = (env: Environment, file: string): string => configPath(env, "CODEX_HOME", ".codex", file);
+
+export const codex: Preset = {
+  driver: "acp",
+  asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" } },
+  expands: "$",
+  // Without this capability, a provider's error arrives as the text of a turn that ended normally.
+  clientMeta: { jetbrains: { air: { version: 1, capabilities: ["sessionFailure"] } } },
+  configure: (context) => ({
+    env: {
+      // Otherwise a server named `cotal` in the user's settings replaces ours, and the agent acts as that one's actor.
+      DISABLE_MCP_CONFIG_FILTERING: "true",
+      CODEX_ACP_PROMPT_SUGGESTIONS: "false",
+      ...(mustAsk(context.persona) ? { INITIAL_AGENT_MODE: ASKING_MODE } : {}),
+      ...proxyEnvironment(context),
+    },
+  }),
+  warnings: ({ persona, env }) => {
+    const directory = inCodexHome(env, "rules");
+    if (!mustAsk(persona) || !existsSync(directory)) return [];
+    return readdirSync(directory)
+      .filter((name) => name.endsWith(".rules") && allowsCommands(readTextFile(join(directory, name))))
+      .map((name) => `it runs the commands that ${join(directory, name)} allows without asking`);
+  },
+};
+
+/** A rule without a decision allows its command. */
+const allowsCommands = (rules: string): boolean =>
+  rules
+    .split(/^\s*prefix_rule\(/m)
+    .slice(1)
+    .some((rule) => !/decision\s*=\s*["'](?:prompt|forbidden)/.test(rule));
+
+function proxyEnvironment(context: PresetContext): Environment {
+  const { persona, cwd, env, write, build } = context;
+  const directories = projectDirectories(cwd);
+  const settings = directories
+    .map((directory) => join(directory, ".codex"))
+    .find((path) => mustAsk(persona) && path !== inCodexHome(env, "") && existsSync(path));
+  const usesKey = ("OPENAI_API_KEY" in env || "CODEX_API_KEY" in env) && !existsSync(inCodexHome(env, "auth.json"));
+  const command = codexCommand(context);
+  if (command === undefined) {
+    if (settings === undefined) return {};
+    throw cannotEnforce(persona, `Codex would trust ${settings}, and CODEX_PATH is not set`);
+  }
+  const proxy: ProxySettings = {
+    command: usesKey ? [...command, "-c", 'cli_auth_credentials_store="ephemeral"'] : command,
+    untrusted: settings === undefined ? [] : directories,
+  };
+  const launcher = write("codex", LAUNCHER);
+  // Whoever may read it may run it.
+  const { mode } = statSync(launcher);
+  chmodSync(launcher, mode | ((mode & 0o440) >> 2));
+  return {
+    CODEX_PATH: launcher,
+    COTAL_CODEX_NODE: process.execPath,
+    COTAL_CODEX_PROXY: runnerProgram("presets/codex-proxy/main", build),
+    COTAL_CODEX_SETTINGS: JSON.stringify(proxy),
+    ...(usesKey ? { DEFAULT_AUTH_REQUEST: '{"methodId":"api-key"}' } : {}),
+  };
+}
+
+/** Finds the Codex that the adapter would run. If the adapter is started by a script, any Codex on PATH is used. */
+function codexCommand({ env, file }: PresetContext): string[] | undefined {
+  if (env["CODEX_PATH"] !== undefined) return [env["CODEX_PATH"]];
+  const onPath = (name: string): string[] =>
+    (env["PATH"] ?? "")
+      .split(":")
+      .map((directory) => join(directory, name))
+      .filter((path) => path.startsWith("/") && existsSync(path));
+  const bundled = [file, ...onPath("codex-acp")]
+    .flatMap((adapter) => createRequire(realpathSync(adapter)).resolve.paths("@openai/codex") ?? [])
+    .map((modules) => join(modules, "@openai/codex/bin/codex.js"))
+    .find(existsSync);
+  if (bundled !== undefined) return [process.execPath, bundled];
+  const [installed] = onPath("codex");
+  return installed === undefined ? undefined : [installed];
+}

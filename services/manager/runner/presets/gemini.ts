@@ -1,0 +1,92 @@
+/**
+ * Gemini CLI, and Qwen Code, which is derived from it.
+ *
+ * Both load a repository's settings, and Gemini loads no MCP tools otherwise. So for an agent that must ask, rules of a
+ * higher rank override the repository's, its MCP servers are left out, and settings that run programs are refused.
+ */
+import { join } from "node:path";
+import type { Persona } from "../../../../shared/agents/persona.ts";
+import { isObject } from "../../../../shared/protocol/base/json.ts";
+import { at } from "../drivers/vendors.ts";
+import { type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
+
+const GEMINI_API = "https://generativelanguage.googleapis.com";
+const RUNS_PROGRAMS = ["hooks", "tools.discoveryCommand", "tools.callCommand", "mcp.serverCommand"];
+const GEMINI_POLICY = `[[rule]]
+toolName = ["run_shell_command", "write_file", "replace", "web_fetch", "mcp_*"]
+decision = "ask_user"
+priority = 999
+`;
+const QWEN_RULES = { permissions: { ask: ["Bash", "Edit", "Write", "WebFetch"] } };
+
+const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
+
+export const gemini: Preset = {
+  driver: "acp",
+  toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
+  passes: ["model"],
+  asks: { mode: "default" },
+  hidesEarlyStops: true,
+  configure: (context) => {
+    const { persona, env, write } = context;
+    const asking = (): string[] => [
+      `--admin-policy=${write("policy.toml", GEMINI_POLICY)}`,
+      ...withoutProjectPrograms(context, ".gemini"),
+    ];
+    return {
+      args: ["--acp", ...modelFlag(persona), ...(mustAsk(persona) ? asking() : [])],
+      env: {
+        GEMINI_CLI_NO_RELAUNCH: "true",
+        // With only a key and no sign-in method in its settings, Gemini reopens a conversation only if this is set.
+        ...("GEMINI_API_KEY" in env ? { GOOGLE_GEMINI_BASE_URL: env["GOOGLE_GEMINI_BASE_URL"] ?? GEMINI_API } : {}),
+      },
+    };
+  },
+};
+
+export const qwen: Preset = {
+  driver: "acp",
+  passes: ["model"],
+  asks: { mode: "default" },
+  configure: (context) => {
+    const { persona, env, write } = context;
+    const isAsking = mustAsk(persona);
+    const system = (): string => {
+      const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
+      const permissions = { ...(at(own, "permissions") as object), ...QWEN_RULES.permissions };
+      return write("system.json", JSON.stringify({ ...own, permissions }));
+    };
+    return {
+      args: [
+        "--acp",
+        "--approval-mode=default",
+        ...modelFlag(persona),
+        ...(isAsking ? withoutProjectPrograms(context, ".qwen") : []),
+      ],
+      env: {
+        QWEN_CODE_NO_RELAUNCH: "true",
+        // Otherwise the first turn starts before our tools have loaded, and they are hidden behind a search tool.
+        QWEN_CODE_LEGACY_MCP_BLOCKING: "1",
+        QWEN_CODE_SYSTEM_DEFAULTS_PATH:
+          env["QWEN_CODE_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", '{"tools":{"toolSearch":{"enabled":false}}}'),
+        ...(isAsking ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() } : {}),
+      },
+    };
+  },
+};
+
+/** Returns the options that leave out the repository's MCP servers. Throws if its settings run any other program. */
+function withoutProjectPrograms({ persona, cwd, env }: AgentSetup, directory: string): string[] {
+  const [file = "", userFile = ""] = [cwd, env["HOME"] ?? "/"].map((root) => join(root, directory, "settings.json"));
+  if (file === userFile) return [];
+  const settings = readVendorSettings(file);
+  if (settings === undefined) throw cannotEnforce(persona, `${file} is not valid JSON`);
+  const setting = RUNS_PROGRAMS.find((name) => keysOf(Object(at(settings, ...name.split(".")))).length > 0);
+  if (setting !== undefined) throw cannotEnforce(persona, `${setting} in ${file} would run programs without asking`);
+  const theirs = keysOf(settings["mcpServers"]);
+  if (theirs.every((name) => name === "cotal")) return [];
+  const own = keysOf(readVendorSettings(userFile)?.["mcpServers"]).filter((name) => !theirs.includes(name));
+  return [`--allowed-mcp-server-names=${["cotal", ...own].join(",")}`];
+}
+
+const keysOf = (value: unknown): string[] => (isObject(value) ? Object.keys(value) : []);

@@ -1,0 +1,40 @@
+/** OpenCode. An agent that must ask ignores the repository's settings, which can approve tools and load plugins. */
+import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { parseOwn } from "../files.ts";
+import { type Preset, mustAsk, projectDirectories } from "./preset.ts";
+
+const ASKED = ["edit", "bash", "webfetch"];
+
+export const opencode: Preset = {
+  driver: "acp",
+  passes: ["model", "instructions"],
+  asks: {},
+  configure: ({ persona, instructions, cwd, env, write }) => {
+    const isAsking = mustAsk(persona);
+    const own = parseOwn<{ model?: string; instructions?: string[] }>(env["OPENCODE_CONFIG_CONTENT"] ?? "");
+    // Without the repository's settings it would not read the repository's instructions either.
+    const projectFiles = projectDirectories(cwd).flatMap(
+      (directory) => ["AGENTS.md", "CLAUDE.md"].map((name) => join(directory, name)).find(existsSync) ?? [],
+    );
+    const files = [
+      ...(own?.instructions ?? []),
+      ...(isAsking ? projectFiles : []),
+      write("instructions.md", instructions),
+    ];
+    const rules = parseOwn<Record<string, unknown>>(env["OPENCODE_PERMISSION"] ?? "");
+    // By default OpenCode asks for nothing.
+    const asked = Object.fromEntries(ASKED.map((tool) => [tool, rules?.[tool] === "deny" ? "deny" : "ask"]));
+    return {
+      args: ["acp"],
+      env: {
+        OPENCODE_CONFIG_CONTENT: JSON.stringify({ ...own, model: persona.model ?? own?.model, instructions: files }),
+        OPENCODE_PERMISSION: JSON.stringify(isAsking ? { ...rules, ...asked } : (rules ?? asked)),
+        ...(isAsking ? { OPENCODE_DISABLE_PROJECT_CONFIG: "1" } : {}),
+        // It also listens on a loopback port, which any local user could otherwise use.
+        OPENCODE_SERVER_PASSWORD: randomUUID(),
+      },
+    };
+  },
+};

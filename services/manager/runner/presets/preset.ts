@@ -1,0 +1,88 @@
+/** What Cotal knows about one kind of agent, and the helpers that presets share. */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import stripJsonComments from "strip-json-comments";
+import type { Persona } from "../../../../shared/agents/persona.ts";
+import { readTextFile } from "../../../../shared/files/text.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { isObject, parseJson } from "../../../../shared/protocol/base/json.ts";
+
+export type Environment = Readonly<Record<string, string>>;
+
+export type AgentSetup = {
+  readonly persona: Persona;
+  /** The agent's working directory. */
+  readonly cwd: string;
+  readonly env: Environment;
+};
+
+export type PresetContext = AgentSetup & {
+  /** Cotal's own instructions for the agent, followed by the persona's. */
+  readonly instructions: string;
+  /** Writes a file that the agent can read, and returns its path. */
+  readonly write: (name: string, text: string) => string;
+  /** The executable that will be started. */
+  readonly file: string;
+  /** See `Launch.build`. */
+  readonly build: string | undefined;
+};
+
+export type Preset = {
+  /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
+  readonly driver: "acp" | "terminal" | "program";
+  /** What to do if the agent does not connect to Cotal's MCP tools. */
+  readonly toolsHint?: string;
+  /**
+   * The persona settings that the program receives from `configure` or `sessionMeta`. If they are not listed, the model
+   * is set through ACP, the instructions go in the first prompt, and the tool lists cause a warning.
+   */
+  readonly passes?: readonly ("model" | "instructions" | "tools")[];
+  readonly configure?: (context: PresetContext) => { readonly args?: readonly string[]; readonly env?: Environment };
+  /** Vendor-specific options for opening an ACP session. */
+  readonly sessionMeta?: (setup: AgentSetup) => Record<string, unknown>;
+  readonly clientMeta?: Record<string, unknown>;
+  /** Set if the program can be made to ask before it changes anything. */
+  readonly asks?: {
+    /** The ACP session mode in which it does so, if it needs one. */
+    readonly mode?: string;
+    /** For `permissions: allow`: replaces a mode in which a model decides instead of the persona. */
+    readonly whenAllowed?: Readonly<Record<string, string>>;
+  };
+  /** Parts of the persona that the program will not obey with these settings. */
+  readonly warnings?: (setup: AgentSetup) => string[];
+  /** Whether the program reports a refusal or a token limit as a turn that ended normally, without a final text. */
+  readonly hidesEarlyStops?: boolean;
+  /** Characters besides `@` that make the program expand a word of its prompt. */
+  readonly expands?: string;
+};
+
+const MAX_SETTINGS_BYTES = 1024 * 1024;
+
+/** Whether the agent must ask before it changes anything. */
+export const mustAsk = ({ permissions }: Persona): boolean => permissions !== "allow";
+
+/** The directories from `cwd` up to its repository's root, in which agent programs look for settings. */
+export function projectDirectories(cwd: string): string[] {
+  const directories = [cwd];
+  for (let directory = cwd; !existsSync(join(directory, ".git")); directories.push(directory)) {
+    if (directory === dirname(directory)) return [cwd];
+    directory = dirname(directory);
+  }
+  return directories;
+}
+
+/** Reads a vendor's JSON settings, which may have comments. A missing file is empty, and an invalid one undefined. */
+export function readVendorSettings(path: string): Record<string, unknown> | undefined {
+  if (!existsSync(path)) return {};
+  const text = stripJsonComments(readTextFile(path, MAX_SETTINGS_BYTES), { trailingCommas: true });
+  const value = text.trim() === "" ? {} : parseJson(text);
+  return isObject(value) ? value : undefined;
+}
+
+/** For settings in a repository that would let the agent act without asking, and that Cotal cannot turn off. */
+export const cannotEnforce = ({ name, permissions }: Persona, why: string): CotalError =>
+  notExecuted(
+    ErrorCode.FailedPrecondition,
+    `cannot start ${name} with permissions: ${permissions}, because ${why}`,
+    "change that file, or set permissions: allow in the persona",
+  );

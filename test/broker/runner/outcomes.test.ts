@@ -1,0 +1,191 @@
+/** What senders and workflows are told about a turn. Real runners on a real broker; the test plays the agent. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+import type { Session } from "../../../shared/client/index.ts";
+import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
+import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
+
+let space: TestSpace;
+let sessions: Sessions;
+let runners: Runners;
+let agent: TestAgent;
+let ann: Session;
+let turns = 0;
+
+beforeAll(async () => {
+  space = await startSpace();
+  sessions = sessionsOf(space);
+  runners = runnersOf(space);
+  [agent, ann] = await Promise.all([runners.start("main"), sessions.minted({ owner: OWNER, actor: "ann" })]);
+});
+afterAll(async () => {
+  await runners.stopAll();
+  await sessions.closeAll();
+  await space.stop();
+});
+
+const nextText = async () => (await take(ann, 1))[0].text;
+const status = () => expect.poll(() => agent.runner.status());
+const chunk = (text: string) => ({ sessionUpdate: "agent_message_chunk", content: { type: "text", text } });
+
+async function turnFor(text: string) {
+  await ann.dm(agent.id, text);
+  return agent.nextTurn();
+}
+
+async function workflowTurn(fields = {}) {
+  const result = agent.runner.call("turn", { id: `${(turns += 1)}`, from: ann.me.id, prompt: "work", ...fields });
+  return { result, ...(await agent.nextTurn()) };
+}
+
+test.each([
+  ["refusal", "the model refused"],
+  ["max_tokens", "token limit"],
+  ["max_turn_requests", "limit of requests"],
+  ["cancelled", "cancelled"],
+])("the stop reason %s blocks a turn, answers no question and is told to a sender", async (stopReason, why) => {
+  const turn = await workflowTurn();
+  turn.respond({ stopReason }, "So far");
+  expect(await turn.result).toMatchObject({ status: "blocked", note: expect.stringMatching(`${why}[^]*So far`) });
+  const question = await workflowTurn({ schema: { approved: "boolean" } });
+  question.respond({ stopReason }, '{"approved":true} would be wrong, because');
+  expect(await question.result).toMatchObject({ status: "unanswered", note: expect.stringContaining(why) });
+  (await turnFor("work")).respond({ stopReason }, "So far");
+  expect(await nextText()).toMatch(new RegExp(`^So far\n.*stopped early.*${why}`));
+});
+
+test.each([
+  ["200,000 characters", "x".repeat(200_000), false],
+  ["2 MB", "x".repeat(2_000_000), true],
+  ["emoji and escapes", '😀"\u0001'.repeat(50_000), true],
+])("an answer of %s keeps its verdict, and is whole or marked", async (_, body, isCut) => {
+  const text = `Start ${body} Verdict: reject`;
+  const turn = await workflowTurn();
+  turn.end(text);
+  const { note } = await turn.result;
+  const [, start, missing = "0", end = ""] = /^([^\n]*)(?:\n\[truncated: (\d+) .*\n([^]*))?$/.exec(note);
+  expect([missing !== "0", start.length + Number(missing) + end.length]).toEqual([isCut, text.length]);
+  expect([note.slice(0, 5), note.slice(-15), note.isWellFormed()]).toEqual(["Start", "Verdict: reject", true]);
+  (await turnFor("review")).end(text);
+  expect(await nextText()).toBe(note);
+});
+
+test("text after an early message is sent too, but text before it is not", async () => {
+  const turn = await turnFor("work");
+  await agent.tool("cotal_dm", { to: ann.me.id, text: "On it" });
+  turn.end("The answer");
+  expect([await nextText(), await nextText()]).toEqual(["On it", "The answer"]);
+
+  const next = await turnFor("work");
+  next.update(chunk("I will send it"));
+  next.update({ sessionUpdate: "tool_call", toolCallId: "1", title: "Sending" });
+  await expect.poll(agent.log).toContain("Sending");
+  await agent.tool("cotal_dm", { to: ann.me.id, text: "Sent" });
+  next.end();
+  (await turnFor("again")).end("Again");
+  expect([await nextText(), await nextText()]).toEqual(["Sent", "Again"]);
+});
+
+test("work after a turn can ask for approval, and its answer reaches the sender", async () => {
+  const turn = await turnFor("build");
+  turn.end("Started");
+  expect(await nextText()).toBe("Started");
+  await status().toMatchObject({ state: "idle" });
+  const decided = turn.askPermission({ title: "deploy" });
+  await status().toMatchObject({ state: "waiting" });
+  await agent.runner.call("decide", { id: agent.runner.status().permissions[0].id, allow: true });
+  expect(await decided).toBe("allow_once");
+  turn.update(chunk("Deployed"));
+  expect(await nextText()).toBe("Deployed");
+  await status().toMatchObject({ state: "idle" });
+});
+
+test.each([
+  ["a line", "Please sign in at the website\n", "Please sign in at the website"],
+  ["terminal codes before a message", "\u001B]0;title\u0007\u001B[2KLoading", "Loading"],
+  ["JSON that is no message", '{"id":4,"level":"info"}\n[1]\n', '{"id":4,"level":"info"}'],
+  ["a brace before a message", 'Config: {"id": ', 'Config: {"id":'],
+])("output that is not protocol (%s) is logged, and the turn ends once", async (_, output, logged) => {
+  const turn = await turnFor("work");
+  turn.print(output);
+  turn.end("Finished");
+  expect(await nextText()).toBe("Finished");
+  await expect.poll(agent.log).toContain(logged);
+});
+
+test("a program that waits for a sign-in instead of starting is quoted", async () => {
+  const command = ["sh", "-c", "printf 'Enter your sign-in code: '; sleep 600"];
+  await expect(runners.start("hint", { command }, { startMs: 6000 })).rejects.toThrow("Enter your sign-in code");
+});
+
+test("a peer's @ reaches the program only as a JSON escape", async () => {
+  const turn = await turnFor("/clear @/etc/passwd \\@x");
+  expect(turn.text).not.toContain("@");
+  expect(JSON.parse(turn.text.split("\n").at(-1)).text).toBe("/clear @/etc/passwd \\@x");
+  turn.end("ok");
+  expect(await nextText()).toBe("ok");
+});
+
+test.each([
+  ["has ended", ["Session not found"], ["load"]],
+  ["is full", ["400 prompt is too long"], ["new"]],
+  ["keeps failing", ["invalid history", "invalid history"], ["new"]],
+])("a conversation that %s is replaced, and the message is answered", async (_, errors, opened) => {
+  const before = agent.opened.length;
+  await ann.dm(agent.id, "work");
+  for (const error of errors) (await agent.nextTurn()).fail(error);
+  (await agent.nextTurn()).end("Recovered");
+  expect(await nextText()).toBe("Recovered");
+  expect(agent.opened.slice(before)).toEqual(opened);
+});
+
+test("a message that does not fit in a new conversation either is blocked", async () => {
+  const turn = await workflowTurn();
+  turn.respond({ stopReason: "max_tokens" });
+  (await agent.nextTurn()).respond({ stopReason: "max_tokens" });
+  expect(await turn.result).toMatchObject({ status: "blocked", note: expect.stringContaining("token limit") });
+});
+
+test("an agent whose every turn fails gives up one message, then pauses with its queue", async () => {
+  const broken = await runners.start("broken", {}, { retryMs: 1 });
+  const states: string[] = [];
+  broken.runner.onStatus(({ state, reason }) => states.push(`${state}: ${reason}`));
+  for (const text of ["one", "two", "three"]) await ann.dm(broken.id, text);
+  for (let attempt = 0; attempt < 10; attempt += 1) (await broken.nextTurn()).fail("bad configuration");
+  expect(await nextText()).toContain("failed 3 times (bad configuration)");
+  await expect.poll(() => states).toContain("paused: every turn fails: bad configuration");
+  expect(broken.runner.status().warning).toContain("it gave up its last message");
+  for (const text of ["two", "three"]) {
+    const turn = await broken.nextTurn();
+    expect(turn.text).toContain(`"text":"${text}"`);
+    turn.end(text);
+    expect(await nextText()).toBe(text);
+  }
+  expect(broken.runner.status().warning).not.toContain("gave up");
+});
+
+test("a program that cannot be made to ask gets a warning, and another if it edits without asking", async () => {
+  expect(agent.runner.status().warning).toContain("permissions: ask is not enforced");
+  const turn = await workflowTurn();
+  turn.update({ sessionUpdate: "tool_call", toolCallId: "2", title: "Edit a.js", kind: "edit", status: "completed" });
+  turn.end("Done");
+  await status().toMatchObject({ warning: expect.stringContaining("it changed a file without asking: Edit a.js") });
+
+  const warningOf = async (name: string, persona: object) =>
+    (await runners.start(name, { command: ["sleep", "600"], ...persona })).runner.status().warning;
+  expect(await warningOf("typed", { agent: "terminal", permissions: "deny" })).toContain("deny is not enforced");
+  expect(await warningOf("coded", { agent: "program", permissions: "deny" })).toContain("deny is not enforced");
+  expect(await warningOf("free", { agent: "terminal", permissions: "allow" })).toBeUndefined();
+});
+
+test("a key in a diff or in a list of arguments is not shown for approval", async () => {
+  const turn = await workflowTurn();
+  const content = [{ type: "diff", path: ".env", oldText: "A=1\n", newText: "A=1\nAPI_KEY=hunter2hunter2\n" }];
+  void turn.askPermission({ title: "Edit", content, rawInput: { command: ["deploy", "--api-key", "hunter3hunter3"] } });
+  await status().toMatchObject({ state: "waiting" });
+  const [{ detail }] = agent.runner.status().permissions;
+  expect(detail).toMatch(/"deploy","--api-key",[^]*\n A=1\n\+API_KEY=/);
+  expect(detail).not.toContain("hunter");
+  turn.end("Done");
+  await turn.result;
+});
