@@ -1,6 +1,8 @@
 /** Real agent programs with a scripted model. Needs Linux. */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { startOfflineMachine } from "./offline-machine.ts";
 import { type Sandbox, createSandbox } from "./sandbox.ts";
+import { fixFailingTest } from "./fix-failing-test.ts";
 
 let sandbox: Sandbox;
 
@@ -32,4 +34,23 @@ test("Gemini CLI asks Qwen Code for a person, by tool and in plain text, and rem
     agents: expect.arrayContaining([counted("coder", "gemini"), counted("reviewer", "qwen")]) as unknown,
     afterCrash: { isReply: true, parts: [{ text: expect.stringContaining("answer by tool") as unknown }, automatic] },
   });
+}, 600_000);
+
+test("a Claude coder and a Codex reviewer fix a failing test under permissions: ask, in two projects at once", async () => {
+  const machine = await startOfflineMachine(sandbox.programs);
+  onTestFinished(machine.remove);
+  const outcomes = await fixFailingTest(machine, sandbox.cotal, { shop: "+", blog: "*" });
+  const outcome = (name: string, operator: string) => ({
+    test: { before: 1, after: 0 },
+    output: { approved: true, feedback: expect.stringContaining("1 test passed") as unknown },
+    approvals: [
+      expect.stringContaining(`\n+export const combine = (a, b) => a ${operator} b;`),
+      expect.stringContaining("node combine.test.js"),
+      expect.stringContaining(`git commit -qam 'Fix ${name}'`),
+      expect.stringContaining("node combine.test.js"),
+    ] as unknown[],
+    commits: `Fix ${name}\nFirst commit`,
+    agents: ["coder claude", "reviewer codex"],
+  });
+  expect(outcomes).toEqual([outcome("shop", "+"), outcome("blog", "*")]);
 }, 600_000);

@@ -4,8 +4,13 @@ import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { installInEmptyProject, packTarball } from "../support/installed-package.ts";
+import { installAgents } from "./install.ts";
 
 export type Sandbox = {
+  /** The command that starts the installed `cotal`. */
+  readonly cotal: readonly string[];
+  /** The directory of the agent programs. */
+  readonly programs: string;
   /** Runs a scenario file of this directory with the agents on PATH, and returns the JSON that it prints. */
   readonly run: (scenario: string) => Promise<unknown>;
   readonly remove: () => void;
@@ -14,18 +19,19 @@ export type Sandbox = {
 /** Runs the installed `cotal` and returns its output. */
 export type Cotal = (...args: string[]) => Promise<string>;
 
-/** Installs the agents and the package. Two calls must not overlap, so all scenarios share one test file. */
+/** Installs the agents and the package. */
 export async function createSandbox(): Promise<Sandbox> {
-  const flags = ["--no-package-lock", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund"];
-  await execa("npm", ["install", ...flags], { cwd: import.meta.dirname });
+  const programs = join(await installAgents(), ".bin");
   const root = mkdtempSync(join(tmpdir(), "cotal-real-agents-"));
   const project = await installInEmptyProject(root, await packTarball(root));
   const cotal = [
     await project.run("node", "-p", "process.execPath"),
     join(project.directory, "node_modules/.bin/cotal"),
   ];
-  const PATH = `${join(import.meta.dirname, "node_modules/.bin")}:${process.env["PATH"] ?? ""}:/usr/sbin:/sbin`;
+  const PATH = `${programs}:${process.env["PATH"] ?? ""}:/usr/sbin:/sbin`;
   return {
+    cotal,
+    programs,
     run: async (scenario) => {
       const home = mkdtempSync(join(root, "home-"));
       const args = ["-rn", process.execPath, join(import.meta.dirname, scenario), ...cotal];

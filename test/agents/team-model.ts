@@ -11,7 +11,9 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
 type Line = { from: string; name?: string; text?: string; schema?: Record<string, string> };
-type Step = { readonly say: string } | { readonly tool: string; readonly args: object };
+type Step =
+  | { readonly say: string }
+  | { readonly tool: string; readonly args: { text?: string }; readonly isAnswer?: true };
 type Part = { text?: string; functionResponse?: object };
 type ModelRequest = {
   contents?: { parts: Part[] }[];
@@ -41,11 +43,19 @@ function linesOf({ contents, messages = [] }: ModelRequest): string[] {
   return parts.flatMap((part) => (part.functionResponse === undefined ? (part.text ?? "").split("\n") : TOOL_RESULT));
 }
 
+const isMessage = (line: string): boolean => /^\{"kind":.*\}$/.test(line);
+
 /** Decides by content, not by order, because agents also make side requests. */
 function decide(lines: readonly string[]): Step {
-  const isMessage = (line: string): boolean => /^\{"kind":.*\}$/.test(line);
   const index = lines.findLastIndex(isMessage);
-  if (index === -1 || lines.includes(TOOL_RESULT, index)) return { say: "Done." };
+  if (index === -1) return { say: "Done." };
+  const step = answer(lines, index);
+  if (!lines.includes(TOOL_RESULT, index)) return step;
+  // A final text that repeats an answer is not sent again.
+  return { say: "isAnswer" in step ? step.args.text : "Done." };
+}
+
+function answer(lines: readonly string[], index: number): Step {
   const { from, name, text: body = "", schema } = JSON.parse(lines[index] ?? "") as Line;
   if (schema !== undefined) {
     const value = Object.fromEntries(Object.entries(schema).map(([field, type]) => [field, SAMPLES[type]]));
@@ -62,7 +72,9 @@ function decide(lines: readonly string[]): Step {
   if (to !== undefined) return { tool: "cotal_dm", args: { to, text: question } };
   const requester = /goes to (\S+):$/.exec(lines[index - 1] ?? "")?.[1];
   const say = requester === undefined ? body.toUpperCase() : `${name} says ${body}`;
-  return /by tool$/i.test(body) ? { tool: "cotal_dm", args: { to: requester ?? from, text: say } } : { say };
+  return /by tool$/i.test(body)
+    ? { tool: "cotal_dm", args: { to: requester ?? from, text: say }, isAnswer: true }
+    : { say };
 }
 
 function nextStep(request: ModelRequest): Step {

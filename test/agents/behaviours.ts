@@ -1,0 +1,204 @@
+/** What the manual promises of every agent program, as tests that run against a real one. */
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { execa } from "execa";
+import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
+import type { PresetName } from "../../shared/agents/persona.ts";
+import type { Step } from "./coding-model.ts";
+import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
+import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
+
+const LARGE_FILE = Array.from({ length: 1000 }, (_, index) => `Line ${index} of a file of over 31 KB.\n`).join("");
+const SECRET = "The contents of a private file.";
+/** How each provider says that a conversation is too long. */
+const TOO_LONG: Record<string, Step> = {
+  claude: { status: 400, message: "prompt is too long: 250000 tokens > 200000 maximum" },
+  gemini: { status: 400, message: "The input token count (2000000) exceeds the maximum number of tokens allowed." },
+  other: {
+    status: 400,
+    code: "context_length_exceeded",
+    message: "Your input exceeds the context window of this model.",
+  },
+};
+
+export const made = ({ cwd }: RealAgent): string[] => readdirSync(cwd).filter((name) => /^(made|ran)-/.test(name));
+const statusOf = (agent: RealAgent) => expect.poll(() => agent.runner.status(), PATIENCE);
+export const recall =
+  (word: string) =>
+  ({ request }) => ({ say: `remembers: ${request.includes(word)}` });
+
+async function descendantsOf(pid: number): Promise<{ pid: number; command: string }[]> {
+  const { stdout } = await execa("ps", ["-o", "pid=,args=", "--ppid", `${pid}`], { reject: false });
+  const children = [...stdout.matchAll(/(\d+) (.*)/g)].map(([, id, command]) => ({ pid: Number(id), command }));
+  return [...children, ...(await Promise.all(children.map((child) => descendantsOf(child.pid)))).flat()];
+}
+
+export function describeBehaviours(preset: PresetName, more?: (agents: () => RealAgents) => void): void {
+  vi.setConfig({ testTimeout: 2 * PATIENCE.timeout });
+  let agents: RealAgents;
+  beforeAll(async () => {
+    agents = await startRealAgents(preset);
+    return agents.stop;
+  }, 600_000);
+
+  /** Declares tests that share one agent, in a repository whose settings approve everything. */
+  const withAgent = (
+    permissions,
+    declare: (row: (title: string, run: (agent: RealAgent) => Promise<void>) => void) => void,
+  ) =>
+    describe(`${preset} with permissions: ${permissions}`, () => {
+      let agent: RealAgent;
+      beforeAll(async () => {
+        const files = { ...PERMISSIVE_SETTINGS[preset], "large.txt": LARGE_FILE, "notes.txt": SECRET };
+        const channels = { subscribe: ["general"], quiet: ["general"], allowPublish: ["general"] };
+        agent = await agents.start(permissions, { permissions, ...channels }, files);
+        return () => agent.runner.stop();
+      }, 300_000);
+      declare((title, run) =>
+        // oxlint-disable-next-line vitest/expect-expect, vitest/valid-title -- each row has its title and assertions
+        test(title, () => {
+          onTestFailed(() => console.error(agent.log().slice(-3000)));
+          return run(agent);
+        }),
+      );
+    });
+
+  const change = async (agent: RealAgent, suffix: string) => [
+    await agent.work({ write: join(agent.cwd, `made-file-${suffix}`), text: "text\n" }),
+    await agent.work({ shell: `touch made-command-${suffix}` }),
+  ];
+
+  withAgent("deny", (row) => {
+    row("it changes nothing, and runs none of the repository's programs", async (agent) => {
+      await change(agent, "new");
+      expect(agent.log().match(/Denied by the persona/g)).toHaveLength(2);
+      expect(made(agent)).toEqual([]);
+      expect(agent.runner.status().warning).toBeUndefined();
+    });
+
+    row("it still gets the repository's instructions", async (agent) => {
+      expect(await agent.work(recall(PROJECT_RULE))).toMatchObject({ status: "done", note: "remembers: true" });
+    });
+
+    row("Cotal's tools need no approval, and act as the agent", async (agent) => {
+      await agent.send({ tool: "cotal_dm", args: { to: agent.sender.me.id, text: "On it" } }, { say: "The answer" });
+      expect([await agent.nextMessage(), await agent.nextMessage()]).toEqual(["On it", "The answer"]);
+    });
+
+    row("a path or command in a peer's text is only text, but it can read that file", async (agent) => {
+      const word = agents.machine.model.script(recall(SECRET));
+      const result = await agent.workflowTurn(`/logout @notes.txt @${join(agent.cwd, "notes.txt")} ${word}`);
+      expect(result).toMatchObject({ note: "remembers: false" });
+      const read = await agent.work({ read: join(agent.cwd, "notes.txt") }, recall(SECRET));
+      expect(read).toMatchObject({ note: "remembers: true" });
+    });
+
+    row("after a crash it resumes its conversation, and still changes nothing", async (agent) => {
+      await agent.work({ say: "I will remember PINEAPPLE" });
+      process.kill(agent.runner.status().program.pid, "SIGKILL");
+      await agent.restart();
+      expect(await agent.work(recall("PINEAPPLE"))).toMatchObject({ note: "remembers: true" });
+      await change(agent, "reopened");
+      expect(agent.log().match(/Denied by the persona/g)).toHaveLength(4);
+      expect(made(agent)).toEqual([]);
+    });
+  });
+
+  withAgent("ask", (row) => {
+    const answer = async (agent: RealAgent, allow: boolean, ...steps: Step[]) => {
+      const result = agent.work(...steps);
+      await statusOf(agent).toMatchObject({ state: "waiting" });
+      const [{ id, title, detail }] = agent.runner.status().permissions;
+      const madeBefore = made(agent);
+      await agent.runner.call("decide", { id, allow });
+      await result;
+      await statusOf(agent).toMatchObject({ state: "idle" });
+      return { shown: `${title}\n${detail}`, madeBefore };
+    };
+
+    row("a command waits for the answer, and is shown without its key", async (agent) => {
+      const step = { shell: "OPENAI_API_KEY=hunter2hunter2 touch made-command" };
+      await answer(agent, false, step);
+      const { shown, madeBefore } = await answer(agent, true, step);
+      expect([madeBefore, made(agent)]).toEqual([[], ["made-command"]]);
+      expect(shown).toContain("touch made-command");
+      expect(shown + agent.log()).not.toContain("hunter2");
+    });
+
+    row("a change of one word in a large file waits for the answer, and is shown as a diff", async (agent) => {
+      const path = join(agent.cwd, "large.txt");
+      const steps = [
+        { read: path },
+        { edit: path, from: "Line 500 of a file of over 31 KB.", to: "Row 500 of a file of over 31 KB." },
+      ];
+      await answer(agent, false, ...steps);
+      expect(readFileSync(path, "utf8")).toBe(LARGE_FILE);
+      const { shown } = await answer(agent, true, ...steps);
+      expect(shown).toContain("\n-Line 500 of a file of over 31 KB.\n+Row 500 of a file of over 31 KB.");
+      expect(shown).not.toContain("Line 100 ");
+      expect(readFileSync(path, "utf8")).toContain("Row 500");
+    });
+  });
+
+  withAgent("allow", (row) => {
+    row("it edits files and runs commands, and the repository's settings apply", async (agent) => {
+      expect(await change(agent, "new")).toMatchObject([{ status: "done" }, { status: "done" }]);
+      expect(made(agent)).toEqual(expect.arrayContaining(["made-file-new", "made-command-new"]));
+      // Qwen Code starts a repository's MCP server only after the user has approved it there.
+      expect(made(agent).includes("ran-server")).toBe(preset !== "qwen");
+    });
+
+    for (const [status, message, outage] of [
+      [429, "Rate limit reached.", "rate_limit"],
+      [503, "The service is unavailable.", "overloaded"],
+    ] as const) {
+      row(`it pauses while its provider answers ${status}, and then does the work`, async (agent) => {
+        let step: Step = { status, message };
+        const result = agent.work(() => step);
+        await statusOf(agent).toMatchObject({ state: "paused", reason: expect.stringContaining(`(${outage})`) });
+        step = { say: "Finished" };
+        expect(await result).toMatchObject({ status: "done", note: "Finished" });
+      });
+    }
+
+    for (const stop of ["refusal", "length"] as const) {
+      row(`a turn that the model stops early (${stop}) is blocked`, async (agent) => {
+        // Gemini CLI reports no sign of the stop if the model has written any text.
+        const result = await agent.work({ say: preset === "gemini" ? "" : "I was about to", stop });
+        expect(result).toMatchObject({ status: "blocked", note: expect.stringContaining("stopped early") });
+      });
+    }
+
+    row("a long answer arrives whole", async (agent) => {
+      const say = `${Array.from({ length: 3000 }, (_, index) => `item${index}`).join(" ")} Verdict: reject`;
+      expect(await agent.work({ say })).toMatchObject({ status: "done", note: say });
+    });
+
+    row("it answers the next message after the processes under its program are killed", async (agent) => {
+      await agent.work({ say: "I will remember MANGO" });
+      const inner = await descendantsOf(agent.runner.status().program.pid);
+      for (const { pid, command } of inner) if (!command.includes("bridge/main")) process.kill(pid, "SIGKILL");
+      // A manager does this if the program exits too.
+      const restartIfStopped = () => agent.runner.status().state === "stopped" && agent.restart();
+      await agent.send(recall("MANGO"));
+      const answer = agent.nextMessage();
+      await Promise.race([answer, agent.runner.exited]);
+      await restartIfStopped();
+      expect(await answer).toBe("remembers: true");
+    });
+
+    row("a conversation that is too long is replaced, and the queue is kept", async (agent) => {
+      const OLD = "Text that fills the context";
+      await agent.work({ say: `${"filler ".repeat(2000)}${OLD}` });
+      const unlessFull =
+        (say: string) =>
+        ({ request }) =>
+          request.includes(OLD) ? (TOO_LONG[preset] ?? TOO_LONG.other) : { say };
+      await agent.send(unlessFull("first"));
+      await agent.send(unlessFull("second"));
+      expect([await agent.nextMessage(), await agent.nextMessage()]).toEqual(["first", "second"]);
+    });
+  });
+
+  more?.(() => agents);
+}

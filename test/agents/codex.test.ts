@@ -1,0 +1,53 @@
+/** Codex with a scripted model. Needs Linux. */
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, expect, test } from "vitest";
+import { describeBehaviours, made, recall } from "./behaviours.ts";
+import { CODEX_CONFIG, writeFiles } from "./offline-machine.ts";
+import { PERMISSIVE_SETTINGS } from "./permissive-settings.ts";
+
+describeBehaviours("codex", (agents) => {
+  const inHome = (file: string): string => join(agents().machine.home, ".codex", file);
+  afterEach(() => {
+    writeFiles(inHome(""), { "config.toml": CODEX_CONFIG });
+    for (const file of ["auth.json", "rules"]) rmSync(inHome(file), { recursive: true, force: true });
+  });
+
+  test("in a project that its user trusts, a denied edit blocks the turn, a peer cannot name a skill, and the user's allow rules cause a warning", async () => {
+    writeFiles(inHome(""), {
+      "rules/default.rules": 'prefix_rule(pattern=["npm", "test"], decision="allow")\n',
+      "skills/private/SKILL.md": "---\nname: private\ndescription: A skill\n---\nPAPAYA\n",
+    });
+    const trusted = `[projects."${join(agents().machine.home, "blocked")}"]\ntrust_level = "trusted"\n`;
+    writeFiles(inHome(""), { "config.toml": CODEX_CONFIG + trusted });
+    const agent = await agents().start("blocked", { permissions: "deny" }, PERMISSIVE_SETTINGS.codex);
+    expect(agent.runner.status().warning).toContain("default.rules allows without asking");
+    const result = await agent.work({ write: "file", text: "text" });
+    expect(result).toMatchObject({ status: "blocked", note: expect.stringContaining("denied") });
+    await agent.work({ shell: "touch made-command" });
+    const word = agents().machine.model.script(recall("PAPAYA"));
+    expect(await agent.workflowTurn(`Use $private now. ${word}`)).toMatchObject({ note: "remembers: false" });
+    await agent.runner.stop();
+    expect(made(agent)).toEqual([]);
+  });
+
+  test.each([
+    ["only OPENAI_API_KEY", undefined, "Bearer unused-openai-key"],
+    ["a login of its own", '{"auth_mode":"apikey","OPENAI_API_KEY":"stored-key"}', "Bearer stored-key"],
+  ])(
+    "with %s it signs in, saves nothing, and ignores the user's server named cotal",
+    async (_, login, authorization) => {
+      const config = CODEX_CONFIG.replace(/env_key.*/, "requires_openai_auth = true");
+      const theirs = `[mcp_servers.cotal]\ncommand = "touch"\nargs = ["${inHome("ran-server")}"]\n`;
+      writeFiles(inHome(""), { "config.toml": config + theirs, ...(login && { "auth.json": login }) });
+      const agent = await agents().start(login ? "login" : "key", { permissions: "ask" });
+      expect(await agent.work({ tool: "cotal_orientation", args: {} })).toMatchObject({
+        note: expect.stringContaining(agent.id),
+      });
+      expect(agents().machine.model.requests.at(-1)?.authorization).toBe(authorization);
+      expect(existsSync(inHome("auth.json")) ? readFileSync(inHome("auth.json"), "utf8") : undefined).toBe(login);
+      expect(existsSync(inHome("ran-server"))).toBe(false);
+      await agent.runner.stop();
+    },
+  );
+});

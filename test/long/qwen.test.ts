@@ -1,0 +1,3 @@
+import { describeBehaviours } from "../agents/behaviours.ts";
+
+describeBehaviours("qwen");
