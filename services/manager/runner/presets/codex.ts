@@ -18,6 +18,7 @@ import {
   type Preset,
   type PresetContext,
   cannotEnforce,
+  isPresent,
   mustAsk,
   projectDirectories,
 } from "./preset.ts";
@@ -63,7 +64,7 @@ function proxyEnvironment(context: PresetContext): Environment {
   const directories = projectDirectories(cwd);
   const settings = directories
     .map((directory) => join(directory, ".codex"))
-    .find((path) => mustAsk(persona) && path !== inCodexHome(env, "") && existsSync(path));
+    .find((path) => mustAsk(persona) && path !== inCodexHome(env, "") && isPresent(path));
   const usesKey = ("OPENAI_API_KEY" in env || "CODEX_API_KEY" in env) && !existsSync(inCodexHome(env, "auth.json"));
   const command = codexCommand(context);
   if (command === undefined) {

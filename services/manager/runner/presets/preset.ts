@@ -1,5 +1,5 @@
 /** What Cotal knows about one kind of agent, and the helpers that presets share. */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
 import type { Persona } from "../../../../shared/agents/persona.ts";
@@ -61,10 +61,16 @@ const MAX_SETTINGS_BYTES = 1024 * 1024;
 /** Whether the agent must ask before it changes anything. */
 export const mustAsk = ({ permissions }: Persona): boolean => permissions !== "allow";
 
+/** An empty directory does not count, because Codex's sandbox leaves some named `.git` and `.codex`, also in /tmp. */
+export function isPresent(path: string): boolean {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  return stats !== undefined && (!stats.isDirectory() || readdirSync(path).length > 0);
+}
+
 /** The directories from `cwd` up to its repository's root, in which agent programs look for settings. */
 export function projectDirectories(cwd: string): string[] {
   const directories = [cwd];
-  for (let directory = cwd; !existsSync(join(directory, ".git")); directories.push(directory)) {
+  for (let directory = cwd; !isPresent(join(directory, ".git")); directories.push(directory)) {
     if (directory === dirname(directory)) return [cwd];
     directory = dirname(directory);
   }
