@@ -7,6 +7,7 @@
  */
 import type { Command } from "commander";
 import { DeliveryCommand } from "../../shared/grants/commands.ts";
+import { namesPeer } from "../../shared/protocol/base/agent-names.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
 import { dotForm, parseDotForm } from "../../shared/protocol/base/principals.ts";
 import {
@@ -98,7 +99,7 @@ export async function readAsOperator(
 }
 
 function matchesName({ name, actor }: MemberPending, who: string | undefined): boolean {
-  return who === undefined || [name, actor].some((candidate) => candidate.toLowerCase() === who.toLowerCase());
+  return who === undefined || [name, actor].some((candidate) => namesPeer(who, candidate));
 }
 
 function noInboxError(who: string): CotalError {

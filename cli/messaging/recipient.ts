@@ -6,10 +6,11 @@
  */
 import { existsSync } from "node:fs";
 import { isCode } from "../../shared/broker/errors.ts";
-import { resolveRecipient } from "../../shared/client/publish/recipient.ts";
+import { parseAddress, resolveRecipient } from "../../shared/client/publish/recipient.ts";
 import type { Session } from "../../shared/client/session/types.ts";
 import { AuthCommand } from "../../shared/grants/commands.ts";
 import { ActorListAnswer } from "../../shared/protocol/api/auth-shapes.ts";
+import { defaultAgentName } from "../../shared/protocol/base/agent-names.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm, parseDotForm } from "../../shared/protocol/base/principals.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
@@ -22,7 +23,7 @@ const MAX_SUGGESTIONS = 5;
 
 /** Throws if `who` is unknown, is ambiguous, or could never receive a message sent now. */
 export async function findRecipient(target: Target, session: Session, who: string): Promise<Principal> {
-  const id = parseDotForm(who) === undefined ? dotForm(await findByName(target, session, who)) : who;
+  const id = dotForm(parseAddress(who) ?? parseDotForm(who) ?? (await findByName(target, session, who)));
   try {
     return await resolveRecipient(session, id);
   } catch (error) {
@@ -42,7 +43,7 @@ async function findByName(target: Target, session: Session, name: string): Promi
   if (resolved?.owner === owner) return resolved;
 
   const hasSignIn = isUserSpace(target);
-  const known = hasSignIn ? await grantedActors(target, name) : storedActors(target, name);
+  const known = hasSignIn ? await grantedActors(target, name, defaultAgentName(name)) : storedActors(target, name);
   const own = known.filter((actor) => actor.owner === owner);
   const match = own.find(({ actor }) => actor === name) ?? single(own);
   if (match !== undefined) return match;
@@ -65,8 +66,8 @@ function storedActors(target: Target, name: string): Principal[] {
     .map(({ principal }) => principal);
 }
 
-/** Active grants whose actor token, name or address is `who`. Empty without the operator's credential. */
-async function grantedActors(target: Target, who: string): Promise<Principal[]> {
+/** Active grants whose actor token, name or address is one of `wanted`. Empty without the operator's credential. */
+export async function grantedActors(target: Target, ...wanted: string[]): Promise<Principal[]> {
   if (!existsSync(trustPaths(target.state).operatorCreds(target.space))) return [];
   return withClient(target, operatorCredentials(target), async ({ askAuth }) => {
     const matches: Principal[] = [];
@@ -74,7 +75,10 @@ async function grantedActors(target: Target, who: string): Promise<Principal[]> 
     do {
       const page = await askAuth(AuthCommand.ActorList, cursor === undefined ? {} : { cursor }, ActorListAnswer);
       for (const { owner, actor, name, state } of page.actors) {
-        if (state === "active" && [actor, name, dotForm({ owner, actor })].includes(who))
+        if (
+          state === "active" &&
+          [actor, name, dotForm({ owner, actor })].some((key) => key !== undefined && wanted.includes(key))
+        )
           matches.push({ owner, actor });
       }
       ({ cursor } = page);

@@ -4,6 +4,8 @@ import { channelPattern } from "../protocol/base/channels.ts";
 import { toCotalError } from "../protocol/base/errors.ts";
 import { ROLE_TOKEN } from "../protocol/base/grammar.ts";
 
+export { defaultAgentName } from "../protocol/base/agent-names.ts";
+
 /** Presets that run the program given in `command`. */
 export const COMMAND_PRESETS = ["acp", "terminal", "program"] as const;
 export const PRESET_NAMES = ["gemini", "opencode", "qwen", "claude", "codex", "scripted", ...COMMAND_PRESETS] as const;
@@ -124,6 +126,3 @@ export type Persona = PersonaFields & {
   /** Front matter that Cotal does not interpret. */
   readonly metadata: Readonly<Record<string, string>>;
 };
-
-/** An agent is an actor, and actor names cannot contain the `-` that persona names can. */
-export const defaultAgentName = (persona: string): string => persona.replaceAll("-", "_");

@@ -12,6 +12,7 @@ import pLimit from "p-limit";
 import type { InboxItem } from "../client/inbox/item.ts";
 import type { Session } from "../client/session/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../protocol/base/errors.ts";
+import { isMentioned } from "../protocol/base/agent-names.ts";
 import { countFitting, messageLines } from "./format.ts";
 
 export type Batch = {
@@ -53,7 +54,7 @@ export function createBatchInbox(session: Session, isOnline: () => boolean): Bat
   /** Role requests come first, then direct messages, posts that mention this agent, and other posts. */
   const priority = ({ item }: Entry): number => {
     if (item.kind !== "chat") return item.kind === "ask" ? 0 : 1;
-    return item.mentions.includes(session.me.name.toLowerCase()) ? 2 : 3;
+    return isMentioned(item.mentions, session.me.name) ? 2 : 3;
   };
   const enqueue = (item: InboxItem): void => {
     if (item.kind === "ask") requests.add(item);

@@ -9,6 +9,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { isKvTombstone, leaderLast } from "../../../shared/broker/storage/reads.ts";
+import { defaultAgentName } from "../../../shared/protocol/base/agent-names.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
@@ -68,7 +69,8 @@ export async function mentionTargets(deps: MentionDeps, { message, channel }: Po
 }
 
 async function resolveName({ presence, view }: MentionDeps, name: string): Promise<string | undefined> {
-  const candidates = [...view.named(name)];
+  const exact = [...view.named(name)];
+  const candidates = exact.length > 0 ? exact : [...view.named(defaultAgentName(name))];
   if (candidates.length <= 1) return candidates[0];
   if (candidates.length > MAX_CANDIDATES) return undefined;
   const live = await Promise.all(candidates.map(presence.isLive));

@@ -4,6 +4,7 @@
  * The result is used only for reporting. The fan-out writer decides who gets a copy.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { defaultAgentName } from "../../../shared/protocol/base/agent-names.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { allRows } from "../../../shared/broker/storage/reads.ts";
 import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
@@ -92,7 +93,7 @@ async function addMentioned(
   found: Map<string, CandidateRecipient>,
 ): Promise<boolean> {
   if (mentions.length === 0) return true;
-  const names = new Set(mentions.map((name) => name.toLowerCase()));
+  const names = new Set(mentions.flatMap((name) => [name, defaultAgentName(name)]).map((name) => name.toLowerCase()));
   let rows = 0;
   for await (const { key, kind, data } of allRows(nc, spaceNames(space).bucket.acl, { limit: PAGE })) {
     rows += 1;

@@ -4,6 +4,7 @@ import { pollInterval } from "../../async/timings.ts";
 import { pause } from "../../async/wait.ts";
 import { isCode } from "../../broker/errors.ts";
 import * as shape from "../../protocol/api/manager-shapes.ts";
+import { defaultAgentName } from "../../protocol/base/agent-names.ts";
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
@@ -48,8 +49,9 @@ export function agentsOf(session: Transport): Agents {
     spawn: async (args, options) =>
       shape.AgentInfo.parse(await runAction("spawn", checked(shape.SpawnArgs, args), options)),
     turn: async (args, options) =>
-      shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, args), options)),
-    ask: async (args, options) => shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, args), options)),
+      shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
+    ask: async (args, options) =>
+      shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
     cancel: async (goalId) => {
       await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
     },
@@ -91,15 +93,16 @@ function checked<T>(schema: z.ZodType<T>, args: T): T {
 }
 
 export function refOf(agent: AgentAddress): shape.AgentRef {
-  if (typeof agent !== "string") return checked(shape.AgentRef, agent);
+  if (typeof agent !== "string") return checked(shape.AgentRef, { ...agent, name: agentName(agent.name) });
   const dot = agent.indexOf(".");
-  // The agent of the persona `code-reviewer` is named `code_reviewer`.
-  const name = agent
-    .slice(dot + 1)
-    .replace(/^@/, "")
-    .replaceAll("-", "_");
+  const name = agentName(agent.slice(dot + 1).replace(/^@/, ""));
   return checked(shape.AgentRef, dot === -1 ? { name } : { name, owner: agent.slice(0, dot) });
 }
+
+/** Leaves a name that is not text for the schema to report. */
+const agentName = (name: string): string => (typeof name === "string" ? defaultAgentName(name) : name);
+
+const withRef = <T extends { readonly agent: shape.AgentRef }>(args: T): T => ({ ...args, agent: refOf(args.agent) });
 
 const ignoring =
   (code: ErrorCode) =>

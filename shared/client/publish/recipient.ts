@@ -8,6 +8,7 @@ import { isCode } from "../../broker/errors.ts";
 import { ReadCommand } from "../../grants/commands.ts";
 import { AudienceReason, NamedActors } from "../../protocol/api/recipients-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../protocol/base/errors.ts";
+import { defaultAgentName } from "../../protocol/base/agent-names.ts";
 import { MAX_NAME_LENGTH } from "../../protocol/base/grammar.ts";
 import { type Principal, dotForm, isOwnerToken, parseDotForm } from "../../protocol/base/principals.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
@@ -46,11 +47,11 @@ const NO_INBOX = {
 
 /**
  * Tries `who` as `owner.actor`, then as the actor name and the display name of one of the sender's own actors, and
- * last as a display name in the roster.
+ * last as a display name in the roster. If nobody has exactly that name, `code-reviewer` finds `code_reviewer`.
  */
 export async function resolveName(deps: ResolveDeps, who: string): Promise<Principal> {
-  const address = parseDotForm(who);
-  if (address !== undefined && isOwnerToken(address.owner)) return address;
+  const address = parseAddress(who);
+  if (address !== undefined) return address;
   const { owner } = deps;
   const entries = await deps.roster();
   const fromRoster = (): Promise<Principal> => resolveFromRoster(who, () => Promise.resolve(entries), owner);
@@ -60,6 +61,12 @@ export async function resolveName(deps: ResolveDeps, who: string): Promise<Princ
 
   const actors = await ownActorsNamed(deps, who);
   const [actor] = actors;
+  const agent = defaultAgentName(who);
+  if (agent !== who && actor === undefined && ownEntries.length === 0) {
+    if ((await ownActorsNamed(deps, agent)).includes(agent)) return { owner, actor: agent };
+    const isListed = (wanted: string): boolean => entries.some(({ name }) => name === wanted);
+    if (!isListed(who) && isListed(agent)) return resolveFromRoster(agent, () => Promise.resolve(entries), owner);
+  }
   // Use the roster if no actor matches, or if only a display name does and the owner has a roster entry with it.
   if (actor === undefined || (actor !== who && ownEntries.length > 0)) return fromRoster();
   if (actors.length === 1) return { owner, actor };
@@ -67,6 +74,12 @@ export async function resolveName(deps: ResolveDeps, who: string): Promise<Princ
     outcome: Outcome.NotExecuted,
     next: `use one of: ${actors.toSorted().join(", ")}`,
   });
+}
+
+/** Parses `owner.actor`, with `-` for `_` in the actor's name. */
+export function parseAddress(who: string): Principal | undefined {
+  const address = parseDotForm(who.replace(/\..*/, defaultAgentName));
+  return address !== undefined && isOwnerToken(address.owner) ? address : undefined;
 }
 
 async function ownActorsNamed({ call, deadlineMs }: ResolveDeps, name: string): Promise<string[]> {

@@ -81,6 +81,24 @@ test("a name resolves to an own offline actor before another owner's online peer
   await expect(alice.resolve("twin")).rejects.toMatchObject({ code: "conflict", next: "use one of: t1, t2" });
 });
 
+test("a persona's name finds its agent, unless an own actor has exactly that name", async () => {
+  const other = await world.sessions.minted({ owner: "other", actor: "x_reviewer", name: "code-reviewer" });
+  await poll(() => alice.resolve("code-reviewer")).toEqual(other.me.principal);
+  const { principal } = (await world.space.mint({ actor: "code_reviewer" })).view;
+  for (const name of ["code-reviewer", `${principal.owner}.code-reviewer`]) {
+    expect(await alice.resolve(name)).toEqual(principal);
+  }
+  const { view } = await world.space.mint({ actor: "exact", name: "code-reviewer" });
+  expect(await alice.resolve("code-reviewer")).toEqual(view.principal);
+});
+
+test("a mention of a persona's name reaches its agent", async () => {
+  await world.space.call("channel-set", { channel: "mentions", change: { deliveryClass: "live" } });
+  const agent = await world.sessions.minted({ actor: "test_writer", subscribe: ["mentions"] });
+  await alice.send("mentions", "@test-writer please look");
+  expect(texts(await take(agent, 1))).toEqual(["@test-writer please look"]);
+});
+
 test("delete markers of retired actors do not count towards the lookup limit", async () => {
   const store = await world.space.store();
   const marker = headers();
