@@ -19,6 +19,8 @@ export type TeamChange = {
 
 const MAX_LABEL_LENGTH = 256;
 
+export const isStart = ({ action }: TeamChange): boolean => action === "start" || action === "replace";
+
 /** A team's agents are labelled with the path of its file, which need not exist any more. */
 export function teamLabel(file: string): string {
   return join(realpathSync(dirname(file)), basename(file)).slice(-MAX_LABEL_LENGTH);

@@ -15,12 +15,15 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
   const { out } = invocation;
   const { findings, notes = [], checked } = await runChecks(invocation);
   for (const { check, message, next } of notes) {
-    out.notice({ kind: "notice", about: check, message, next }, `note ${check}: ${oneLine(message)}\n  next: ${next}`);
+    out.notice(
+      { kind: "notice", about: check, message, next },
+      `note ${check}: ${oneLine(message)}\n  next: ${oneLine(next)}`,
+    );
   }
   for (const finding of findings) printFinding(out, finding);
   const summary =
     findings.length === 0
-      ? `No problems found. Checked: ${checked.join(", ")}.`
+      ? `No problems found${notes.length === 0 ? "" : `, but see the ${plural(notes.length, "note")}`}. Checked: ${checked.join(", ")}.`
       : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ")}.`;
   out.item({ kind: "doctor", findings: findings.length, checked }, summary);
   return findings.length === 0 ? Exit.Done : Exit.Findings;
@@ -32,7 +35,7 @@ async function runChecks({ options, out, target: getTarget }: Invocation<object>
     const target = getTarget();
     const credentials = await namedCredentials(target, options, out);
     // Also check this machine's processes, unless the user named a server.
-    return await diagnose(target, !target.hasExplicitServer, credentials);
+    return await diagnose(target, !target.hasExplicitServer, credentials, out);
   } catch (thrown) {
     if (thrown instanceof UsageError) throw thrown;
     return { findings: [asFinding("state folder", thrown)], checked: ["state folder"] };

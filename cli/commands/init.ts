@@ -3,10 +3,17 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
 import { assetPath } from "../../launcher/program-path.ts";
-import { installedPreset } from "../../services/manager/runner/command.ts";
+import { installedPreset, isOnPath } from "../../services/manager/runner/command.ts";
+import { PROGRAMS, installCommand } from "../../services/manager/runner/programs.ts";
+import { parsePersona } from "../../shared/agents/persona-file.ts";
 import { COMMAND_PRESETS, PRESET_NAMES, type PresetName } from "../../shared/agents/persona.ts";
 import { PERSONA_FOLDER, TEAM_FILE } from "../../shared/agents/team-file.ts";
+import { offerInstall } from "../agents/install-program.ts";
+import { checkInThisShell, printLaunchFindings } from "../agents/launch-findings.ts";
+import { Exit } from "../exit.ts";
+import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
+import { ownCommand } from "../own-command.ts";
 import { type Invocation, handle } from "../program.ts";
 
 type InitOptions = { readonly agent?: PresetName };
@@ -45,8 +52,12 @@ export function registerInit(program: Command): void {
   handle<InitOptions>(command, init);
 }
 
-async function init({ options, out }: Invocation<InitOptions>, directory = "."): Promise<void> {
-  const agent = options.agent ?? installedPreset(process.env) ?? "scripted";
+async function init({ options, out }: Invocation<InitOptions>, directory = "."): Promise<Exit> {
+  const { env } = process;
+  const agent = options.agent ?? installedPreset(env) ?? installedPreset(env, "vendorCommand") ?? "scripted";
+  const program = PROGRAMS[agent];
+  const missing = isOnPath(program?.program, env) ? undefined : program;
+  const install = missing && installCommand(missing).join(" ");
   const files = {
     [TEAM_FILE]: TEAM,
     [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
@@ -66,18 +77,30 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
     created.push(path);
   }
   out.item(
-    { kind: "init", agent, created, kept },
+    { kind: "init", agent, created, kept, install },
     ...created.map((path) => `Created ${oneLine(path)}`),
     ...kept.map((path) => `Kept the existing ${oneLine(path)}`),
   );
-  if (!created.some((path) => path.endsWith(".md"))) return;
+  if (!created.some((path) => path.endsWith(".md"))) return Exit.Done;
+  const outcome = missing === undefined ? "installed" : await offerInstall(missing, out);
+  if (outcome === "installed") {
+    const personas = ["coder", "reviewer"].map((name) => parsePersona(persona(agent, name, ""), name).persona);
+    printLaunchFindings(out, checkInThisShell(personas, directory));
+  }
+  printNextSteps(out, agent, directory, outcome === "installed" ? undefined : install);
+  return outcome === "failed" ? Exit.Refused : Exit.Done;
+}
+
+function printNextSteps(out: Output, agent: PresetName, directory: string, install: string | undefined): void {
+  const steps = ["up --detach", "team up", "run start review.js"].map((words) => `${ownCommand(directory)} ${words}`);
   out.lines(
     "",
     agent === "scripted"
       ? "The agents are scripted: they give fixed replies and need no API key. To use a model, change agent in their files."
       : `The agents run ${agent}, with your own sign-in or API key.`,
+    ...(install === undefined ? [] : [`They need ${PROGRAMS[agent]?.program}, which is not installed yet.`]),
     "",
     directory === "." ? "Next:" : `Next, in ${oneLine(directory)}:`,
-    ...["up --detach", "team up", "run start review.js"].map((words) => out.style("cyan", `  npx cotal ${words}`)),
+    ...[...(install === undefined ? [] : [install]), ...steps].map((step) => out.style("cyan", `  ${step}`)),
   );
 }

@@ -1,24 +1,27 @@
 /** `cotal team`: checks a team file, makes the running agents match it, or stops them. */
-import { existsSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join, relative } from "node:path";
 import type { Command } from "commander";
-import { planePaths } from "../../launcher/state-folder.ts";
+import { findProject } from "../../launcher/project.ts";
 import { type Persona, defaultAgentName } from "../../shared/agents/persona.ts";
 import { TEAM_FILE, type Team, readTeamFile } from "../../shared/agents/team-file.ts";
 import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
+import { agentsOf } from "../../shared/client/agents/agents.ts";
 import { spawnAndWait } from "../../shared/client/agents/slow-start.ts";
-import type { Agents } from "../../shared/client/agents/types.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { writePrivate } from "../../shared/trust/folder.ts";
-import { withAgents } from "../agents/connect.ts";
-import { type TeamChange, inTeamFolder, planTeam, teamLabel } from "../agents/team-plan.ts";
-import { type Target, resolveTarget } from "../connection/target.ts";
+import { agentSessionOptions } from "../agents/connect.ts";
+import { checkInThisShell, printLaunchFindings } from "../agents/launch-findings.ts";
+import { checkChanges } from "../agents/team-checks.ts";
+import { isLocal, storePersona, unreachableError } from "../agents/team-personas.ts";
+import { type TeamChange, inTeamFolder, isStart, planTeam, teamLabel } from "../agents/team-plan.ts";
+import { withSession } from "../connection/session.ts";
+import { resolveTarget } from "../connection/target.ts";
 import { examples } from "../output/help.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine, tableWithHeader } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 
-type TeamOptions = { readonly file: string; readonly dryRun?: boolean };
+type TeamOptions = { readonly file?: string; readonly dryRun?: boolean };
 
 const CONCURRENT_CHANGES = 4;
 const DONE = { start: "Started", replace: "Replaced", keep: "Unchanged:", stop: "Stopped" } as const;
@@ -27,32 +30,44 @@ export function registerTeam(program: Command): void {
   const team = program
     .command("team")
     .description("Run the agents of a team file.")
-    .option("-f, --file <file>", "the team file", TEAM_FILE)
+    .option("-f, --file <file>", `the team file (default: ${TEAM_FILE}, here or in the project's root)`)
     .addHelpText("after", examples("team check", "team up --dry-run", "team up staging.yaml"));
   const add = (name: string, description: string): Command => team.command(`${name} [file]`).description(description);
-  handle(add("check", "Validate the team file and its personas. Needs no space."), check);
+  handle(add("check", "Validate the team file and look for its agents' programs. Needs no space."), check);
   const upCommand = add("up", "Start missing agents, replace changed ones and stop removed ones.");
-  handle(upCommand.option("--dry-run", "only show what would change"), up);
+  handle(upCommand.option("--dry-run", "only check the changes and show them"), up);
   handle(add("down", "Despawn the team's agents."), down);
 }
 
-async function check({ options, out }: Invocation<TeamOptions>, file = options.file): Promise<void> {
+function findTeamFile(): string {
+  const project = existsSync(TEAM_FILE) ? undefined : findProject(".");
+  return project === undefined ? TEAM_FILE : relative(".", join(project, TEAM_FILE));
+}
+
+/** The exit code depends only on the files, because the manager may have another environment than this shell. */
+async function check({ options, out }: Invocation<TeamOptions>, file = options.file ?? findTeamFile()): Promise<void> {
   const { personas } = loadTeam(out, file);
   const rows = personas.map(({ name: persona, agent, role, subscribe, allowSubscribe, allowPublish }) => {
     const name = defaultAgentName(persona);
     out.item({ kind: "team-agent", name, agent, role, subscribe, allowSubscribe, allowPublish });
     return [name, agent ?? "-", role ?? "-", subscribe.join(",") || "-", allowPublish.join(",") || "-"];
   });
-  out.lines(...tableWithHeader(["name", "agent", "role", "subscribes", "posts"], rows), `${oneLine(file)} is valid.`);
+  out.lines(...tableWithHeader(["name", "agent", "role", "subscribes", "posts"], rows));
+  const findings = checkInThisShell(personas, dirname(file));
+  printLaunchFindings(out, findings);
+  const has = (level: string): boolean => findings.some((finding) => finding.level === level);
+  const caveat = has("error") ? "cannot start" : has("warning") ? "may not work" : undefined;
+  const but = caveat === undefined ? "" : `, but some agents ${caveat} with this shell's PATH and environment`;
+  out.lines(`${oneLine(file)} is valid${but}.`);
 }
 
-function up(invocation: Invocation<TeamOptions>, file = invocation.options.file): Promise<void> {
+function up(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
   const { space, personas } = loadTeam(invocation.out, file);
   return reconcile(invocation, file, space, personas);
 }
 
 /** Needs only the space's name from the file, so with `--space` it works even if the file is broken or deleted. */
-function down(invocation: Invocation<TeamOptions>, file = invocation.options.file): Promise<void> {
+function down(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
   return reconcile(invocation, file, invocation.options.space ?? loadTeam(invocation.out, file).space, []);
 }
 
@@ -72,13 +87,13 @@ async function reconcile(
   const target = resolveTarget(space === undefined ? options : { space, ...options });
   const team = teamLabel(file);
   const wanted = isLocal(target) ? personas.map((persona) => inTeamFolder(persona, file)) : personas;
-  await withAgents({ options, out, target: () => target }, async (agents) => {
+  const connection = await agentSessionOptions({ options, out, target: () => target });
+  await withSession(connection, async (session) => {
+    const agents = agentsOf(session);
     const { agents: running, unreachable } = await agents.list();
-    if (unreachable.length > 0) {
-      const message = `cannot compare the team: manager ${unreachable.join(", ")} did not answer`;
-      throw notExecuted(ErrorCode.Unavailable, message, "nothing was changed; check cotal status and try again");
-    }
+    if (unreachable.length > 0) throw unreachableError(unreachable);
     const changes = planTeam(team, wanted, running);
+    await checkChanges({ ...connection, session, agents }, changes);
     if (changes.length === 0) out.lines("The team has no running agents.");
     const report = ({ action, name }: TeamChange): void => {
       const applied = options.dryRun !== true;
@@ -88,7 +103,7 @@ async function reconcile(
 
     // Store the personas first, so that if one is refused, no agent has been stopped yet. Then stop agents before
     // starting any, to free capacity.
-    for (const change of changes) await storePersona(agents, target, change);
+    for (const { persona, text } of changes) await storePersona(agents, target, persona, text);
     await mapConcurrent(changes, CONCURRENT_CHANGES, async (change) => {
       if (change.running !== undefined && change.action !== "keep") {
         const reason = change.action === "stop" ? "removed from its team" : "its persona changed";
@@ -104,24 +119,4 @@ async function reconcile(
       if (detail !== undefined) out.note(`${name}: ${oneLine(detail)}`);
     });
   });
-}
-
-const isStart = ({ action }: TeamChange): boolean => action === "start" || action === "replace";
-
-/** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
-const isLocal = ({ auth, state, space }: Target): boolean =>
-  auth !== undefined && existsSync(join(planePaths(state).installedPersonas(space), ".."));
-
-/**
- * Installs a persona, or removes it if it has no `text`. For a local manager this writes the file directly, because a
- * file may set fields, such as `command`, that the manager refuses in a request.
- */
-async function storePersona(agents: Agents, target: Target, { persona, text }: TeamChange): Promise<void> {
-  if (!isLocal(target)) {
-    await (text === undefined ? agents.removePersona(persona) : agents.definePersona(persona, text));
-    return;
-  }
-  const path = join(planePaths(target.state).installedPersonas(target.space), `${persona}.md`);
-  if (text === undefined) rmSync(path, { force: true });
-  else writePrivate(path, text);
 }

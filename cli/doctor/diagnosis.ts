@@ -24,10 +24,19 @@ import { type Note, serverFindings, serverNotes, versionNotes } from "./server-f
 import { planePaths } from "../../launcher/state-folder.ts";
 import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/protocol/api/exchange-shapes.ts";
 import { fetchSignInSettings } from "../oidc/select-provider.ts";
-import { exchangeAt, exchangeOnce, isUserSpace, checkLocalExchange } from "../auth/sign-in.ts";
+import {
+  OWN_ACTOR,
+  exchangeAt,
+  exchangeOnce,
+  isUserSpace,
+  checkLocalExchange,
+  userCredentials,
+} from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
+import { type OwnAgents, checkOwnAgents } from "./own-agents.ts";
+import type { Output } from "../output/output.ts";
 import { workflowFindings } from "./workflows.ts";
 import { isRenewalOverdue } from "../../shared/trust/lifetimes.ts";
 
@@ -45,7 +54,6 @@ const PROCESSES: Check = { name: "daemons", run: checkProcesses };
 const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
 const SERVING: Check = { name: "serving", run: (at) => withClient(at, operatorCredentials(at), servingFindings) };
-const AGENTS: Check = { name: "agents", run: (at) => withClient(at, operatorCredentials(at), managerFindings) };
 const WORKFLOWS: Check = { name: "workflows", run: (at) => withClient(at, operatorCredentials(at), workflowFindings) };
 const LIFECYCLES: Check = {
   name: "lifecycles",
@@ -55,16 +63,34 @@ const LIFECYCLES: Check = {
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
  * credentials, or else with the operator's. The `probe` profile, which allows only the space's checks, is enough.
+ * With `out`, it also signs in as the user, to check their agents and personas.
  */
-export async function diagnose(target: Target, local: boolean, credentials?: Credentials): Promise<Diagnosis> {
+export async function diagnose(
+  target: Target,
+  local: boolean,
+  credentials?: Credentials,
+  out?: Output,
+): Promise<Diagnosis> {
   const isOpen = target.auth === "open";
   const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
   const signIn: Check = { name: "sign-in", run: (at) => checkSignIn(at, credentials) };
+  const checkOwn =
+    out &&
+    ((): Promise<OwnAgents> =>
+      checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) }));
+  const agents: Check = {
+    name: "agents",
+    run: async (at) =>
+      credentials === undefined
+        ? withClient(at, operatorCredentials(at), (client) => managerFindings(client, checkOwn))
+        : ((await checkOwn?.())?.findings ?? []),
+  };
   const checks = [
     ...(local ? [BINARY, PROCESSES] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
     ...(isUserSpace(target) ? [signIn] : []),
-    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS, AGENTS] : []),
+    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS] : []),
+    ...(isUserSpace(target) && (credentials === undefined || credentials.kind === "user") ? [agents] : []),
     space,
     ...(!isOpen && credentials === undefined ? [SERVING] : []),
   ];

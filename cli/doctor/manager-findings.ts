@@ -7,20 +7,26 @@ import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../shared/protocol/remote/remote-contract.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import { plural } from "../output/text.ts";
+import { type OwnAgents, silentManager } from "./own-agents.ts";
 import type { Note } from "./server-findings.ts";
 
 const warning = (message: string, next: string): Finding => ({ check: "agents", level: "warning", message, next });
 
-export async function managerFindings({ endpoints }: Pick<CommandClient, "endpoints">): Promise<(Finding | Note)[]> {
+/** `checkOwn` describes the user's own agents, which are then left out of the counts. */
+export async function managerFindings(
+  { endpoints }: Pick<CommandClient, "endpoints">,
+  checkOwn?: () => Promise<OwnAgents>,
+): Promise<(Finding | Note)[]> {
   // The manager is optional, and other checks report a registry that cannot be read.
   const registered = await endpoints.endpoints(EndpointName.Manager).catch(() => []);
   if (!registered.some(isLive)) return [];
   addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
   const ask = async (command: string): Promise<unknown> =>
     (await endpoints.call(EndpointName.Manager, command, {})).data;
-  const [status, remotes] = await Promise.all([ask("status"), ask("remote-list")]);
+  const [status, remotes, own] = await Promise.all([ask("status"), ask("remote-list"), checkOwn?.()]);
   return [
-    ...fleetFindings(StatusAnswer.parse(status)),
+    ...fleetFindings(StatusAnswer.parse(status), own),
+    ...(own?.findings ?? []),
     ...RemoteListAnswer.parse(remotes).managers.flatMap(remoteFindings),
   ];
 }
@@ -37,15 +43,12 @@ function remoteFindings({ instanceId, name, owner, family, status }: RemoteManag
   return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${label} is offline`, next }];
 }
 
-function fleetFindings({ managers, unreachable }: StatusAnswer): Finding[] {
+function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents): (Finding | Note)[] {
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
-  const findings = unreachable.map((id) =>
-    warning(
-      `manager ${id} does not answer`,
-      "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
-    ),
-  );
+  const others = (state: string): number =>
+    total(({ states }) => states[state]) - (own?.agents ?? []).filter((agent) => agent.state === state).length;
+  const findings: (Finding | Note)[] = unreachable.map(silentManager);
   const counts = [
     [
       total(({ states }) => states["escalated"]),
@@ -53,11 +56,21 @@ function fleetFindings({ managers, unreachable }: StatusAnswer): Finding[] {
       "retired after repeated crashes in the last hour",
       "ps --all",
     ],
-    [total(({ states }) => states["restarting"]), "agent", "waiting to restart", "ps"],
-    [total(({ brokenPersonas }) => brokenPersonas), "persona file", "with errors", "persona list"],
+    [others("restarting"), "agent", "waiting to restart", "ps"],
+    [total(({ brokenPersonas }) => brokenPersonas) - (own?.brokenFiles ?? 0), "persona file", "with errors", "persona list"],
   ] as const;
   for (const [count, noun, problem, command] of counts) {
     if (count > 0) findings.push(warning(`${plural(count, noun)} ${problem}`, `see why with cotal ${command}`));
+  }
+  if (others("paused") > 0) {
+    // The count does not say who paused them. Only `cotal doctor` treats that as a problem, not `cotal restore`.
+    const paused = warning(`${plural(others("paused"), "agent")} paused`, "their owners can see why with cotal ps");
+    findings.push(own === undefined ? { ...paused, level: "note" } : paused);
+  }
+  const unseen = own?.agents === undefined ? 0 : total(({ agents }) => agents) - own.agents.length;
+  if (unseen > 0) {
+    const message = `the warnings of ${plural(unseen, "agent")} of other owners were not checked`;
+    findings.push({ check: "agents", level: "note", message, next: "their owners can run cotal doctor" });
   }
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");

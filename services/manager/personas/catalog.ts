@@ -3,15 +3,17 @@
  * are read at each use.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { isAbsolute, join, resolve } from "node:path";
 import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/persona-file.ts";
 import type { Persona } from "../../../shared/agents/persona.ts";
+import { toPersonaName } from "../../../shared/agents/subagent-fields.ts";
 import { readTextFile } from "../../../shared/files/text.ts";
-import type { PersonaInfo } from "../../../shared/protocol/api/manager-shapes.ts";
+import type { LaunchCheck, PersonaInfo } from "../../../shared/protocol/api/manager-shapes.ts";
 import { digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { HostState } from "../shared-state.ts";
-import { parseDefinedPersona } from "./defined.ts";
+import { directoryInWorkspace, parseDefinedPersona } from "./defined.ts";
+import { checkPersona } from "./launch-check.ts";
 
 export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
 
@@ -24,10 +26,19 @@ export type Catalog = {
 
 type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; readonly read: () => string };
 
-const PERSONA_FILE = /^(?!readme\.)([\w-]{1,64})\.md$/i;
+/** The manager's settings that decide whether a persona can start. */
+export type CatalogHost = { readonly workspace?: string; readonly homes?: string | undefined };
+
+/** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
+export const CANDIDATE_PREFIX = "_candidate_";
+const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */
-export function createCatalog(directories: readonly string[], state: Pick<HostState, "personas">): Catalog {
+export function createCatalog(
+  directories: readonly string[],
+  state: Pick<HostState, "personas">,
+  host: CatalogHost = {},
+): Catalog {
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
     const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
@@ -37,7 +48,9 @@ export function createCatalog(directories: readonly string[], state: Pick<HostSt
       read: () => text,
     }));
     const entries = [...directories.flatMap(filesIn), ...defined].filter(
-      (entry) => entry.name === (wanted ?? entry.name) && describe(entry, owner, false) !== undefined,
+      (entry) =>
+        (wanted === undefined ? !entry.name.startsWith(CANDIDATE_PREFIX) : entry.name === wanted) &&
+        describe(entry, owner, false) !== undefined,
     );
     return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
   };
@@ -52,7 +65,7 @@ export function createCatalog(directories: readonly string[], state: Pick<HostSt
       );
     },
     list: async (owner, name) =>
-      (await entriesOf(owner, name)).flatMap((entry) => describe(entry, owner, name !== undefined) ?? []),
+      (await entriesOf(owner, name)).flatMap((entry) => describe(entry, owner, name !== undefined, host) ?? []),
     countBrokenFiles: () =>
       directories.flatMap(filesIn).filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
   };
@@ -60,11 +73,16 @@ export function createCatalog(directories: readonly string[], state: Pick<HostSt
 
 function filesIn(directory: string): Entry[] {
   if (!existsSync(directory)) return [];
-  return readdirSync(directory).flatMap((fileName) => {
-    const name = PERSONA_FILE.exec(fileName)?.[1];
+  const entries = readdirSync(directory).flatMap((fileName): Entry[] => {
+    const name = toPersonaName(PERSONA_FILE.exec(fileName)?.[1] ?? "");
     const file = join(directory, fileName);
-    return name === undefined ? [] : { name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES) };
+    return name === undefined
+      ? []
+      : [{ name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES) }];
   });
+  // `a-b.md` takes precedence over `a.b.md`, which has the same name.
+  const isRenamed = ({ name, file }: Entry): number => Number(file !== join(directory, `${name}.md`));
+  return entries.toSorted((a, b) => isRenamed(a) - isRenamed(b));
 }
 
 function load({ source, file, read }: Entry): LoadedPersona {
@@ -73,15 +91,34 @@ function load({ source, file, read }: Entry): LoadedPersona {
   return { source, version: digestOf(text), persona, warnings: [...warnings] };
 }
 
-/** Returns `undefined` if the persona is reserved for another owner. */
-function describe(entry: Entry, owner: string, withInstructions: boolean): PersonaInfo | undefined {
+/** Returns `undefined` if the persona is reserved for another owner. With `host`, checks whether it can start. */
+function describe(entry: Entry, owner: string, withInstructions: boolean, host?: CatalogHost): PersonaInfo | undefined {
   const { name, source } = entry;
   try {
     const { persona, ...loaded } = load(entry);
     if ((persona.owner ?? owner) !== owner) return undefined;
     const { agent, model, role, description, instructions } = persona;
-    return { name, ...loaded, agent, model, role, description, ...(withInstructions ? { instructions } : {}) };
+    const checks = host && [check(persona, source, host)];
+    return { name, ...loaded, agent, model, role, description, checks, ...(withInstructions ? { instructions } : {}) };
   } catch (thrown) {
     return { name, source, version: "", warnings: [], problem: toCotalError(thrown).message };
   }
+}
+
+function check(persona: Persona, source: Entry["source"], { workspace, homes }: CatalogHost): LaunchCheck {
+  const { cwd = ".", command: [program = ""] = [] } = persona;
+  const launchHost = { env: process.env, hasOwnHome: homes !== undefined };
+  if (workspace !== undefined) {
+    return checkPersona(
+      persona,
+      () => (source === "file" ? resolve : directoryInWorkspace)(workspace, cwd),
+      launchHost,
+    );
+  }
+  const isKnown = source === "file" && isAbsolute(cwd);
+  if (isKnown || (cwd === "." && (isAbsolute(program) || !program.includes("/")))) {
+    return checkPersona(persona, () => resolve(cwd), launchHost);
+  }
+  const message = "not checked, because it has a path relative to the workspace";
+  return { agent: persona.agent ?? "", findings: [{ level: "note", about: "launch", message, next: "spawn it" }] };
 }

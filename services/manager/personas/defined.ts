@@ -7,8 +7,8 @@ import type { SharedState } from "../shared-state.ts";
 
 const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "capabilities", "owner"] as const;
 /** Limits per owner, whose definitions are stored in one record. */
-const MAX_PERSONAS = 100;
-const MAX_TOTAL_KIB = 512;
+export const MAX_PERSONAS = 100;
+export const MAX_TOTAL_KIB = 512;
 
 export function parseDefinedPersona(text: string, file: string): ParsedPersona {
   const parsed = parsePersona(text, file);

@@ -17,12 +17,23 @@ export { basicEnvironment } from "./environment.ts";
 const cannotStart = (persona: Persona, why: string, next: string): CotalError =>
   notExecuted(ErrorCode.FailedPrecondition, `cannot start ${persona.name}: ${why}`, next);
 
-/** Returns the first preset whose program is on PATH. */
-export function installedPreset(env: NodeJS.ProcessEnv): PresetName | undefined {
-  return PRESET_NAMES.find((name) => {
-    const program = PROGRAMS[name]?.program;
-    return program !== undefined && findExecutable(program, ".", env) !== undefined;
-  });
+/** Returns the first preset whose program is on PATH, or with `vendorCommand` the first that only lacks its adapter. */
+export function installedPreset(
+  env: NodeJS.ProcessEnv,
+  command: "program" | "vendorCommand" = "program",
+): PresetName | undefined {
+  return PRESET_NAMES.find((name) => isOnPath(PROGRAMS[name]?.[command], env));
+}
+
+export const isOnPath = (program: string | undefined, env: NodeJS.ProcessEnv): boolean =>
+  program !== undefined && findExecutable(program, ".", env) !== undefined;
+
+/** Whether only Claude Code knows this name of a model. */
+export const isClaudeAlias = (model = ""): boolean => /^(?:sonnet|opus|opusplan|haiku|fable)(?:\[1m\])?$/i.test(model);
+
+function defaultPreset({ command, model }: Persona, env: NodeJS.ProcessEnv): PresetName | undefined {
+  if (command !== undefined) return "acp";
+  return isClaudeAlias(model) ? "claude" : (installedPreset(env) ?? installedPreset(env, "vendorCommand"));
 }
 
 /** Finds the persona's program. Throws if it, the directory or a variable that the persona names is missing. */
@@ -38,7 +49,7 @@ export function checkLaunch(
   if (unset !== undefined) {
     throw cannotStart(persona, `${unset} is not set in the manager's environment`, "set it and restart the space");
   }
-  const preset = persona.agent ?? (persona.command === undefined ? installedPreset(env) : "acp");
+  const preset = persona.agent ?? defaultPreset(persona, env);
   if (preset === undefined) {
     throw cannotStart(persona, "no known agent program is on PATH", "install one, or set agent: scripted to try Cotal");
   }
@@ -48,13 +59,15 @@ export function checkLaunch(
   if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");
   const file = findExecutable(program, cwd, env);
   if (file !== undefined) return { preset, file, args };
-  throw cannotStart(
-    persona,
-    `the program ${program} was not found or is not executable`,
-    persona.command === undefined && known !== undefined
-      ? `install it with ${installCommand(known).join(" ")}`
-      : "check the persona's command and the manager's PATH",
-  );
+  const problem = `the program ${program} was not found or is not executable`;
+  if (persona.command !== undefined || known === undefined) {
+    throw cannotStart(persona, problem, "check the persona's command and the manager's PATH");
+  }
+  const install = `install it with ${installCommand(known).join(" ")}`;
+  if (persona.agent === undefined && isClaudeAlias(persona.model)) {
+    throw cannotStart(persona, `the model ${persona.model} is Claude's, and ${problem}`, `${install}, or remove model`);
+  }
+  throw cannotStart(persona, problem, `${install}; if it is installed, restart the space with it on PATH`);
 }
 
 function findExecutable(program: string, cwd: string, env: NodeJS.ProcessEnv): string | undefined {

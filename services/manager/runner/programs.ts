@@ -4,6 +4,8 @@ import type { PresetName } from "../../../shared/agents/persona.ts";
 export type Program = {
   /** The executable, unless the persona has a `command`. */
   readonly program: string;
+  /** If the executable is an adapter: the vendor's own command, which shows that the user has this agent. */
+  readonly vendorCommand?: string;
   /** The npm package that provides it. */
   readonly package: string;
   /** The version of the package that Cotal is tested with. */
@@ -52,6 +54,7 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
   },
   claude: {
     program: "claude-agent-acp",
+    vendorCommand: "claude",
     package: "@agentclientprotocol/claude-agent-acp",
     version: "0.101.0",
     variables: CLAUDE_VARIABLES,
@@ -59,10 +62,11 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
   },
   codex: {
     program: "codex-acp",
+    vendorCommand: "codex",
     package: "@agentclientprotocol/codex-acp",
     version: "2.13.0",
     variables: /^(?:CODEX|OPENAI)_/,
-    signIn: "run codex login",
+    signIn: "set OPENAI_API_KEY before cotal up, or run codex login",
   },
 };
 

@@ -1,0 +1,173 @@
+/** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
+import { join } from "node:path";
+import { planePaths, readIfThere } from "../../launcher/state-folder.ts";
+import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
+import { type ActorPermissions, excessDelegation } from "../../services/auth/plane/envelope.ts";
+import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../services/manager/personas/defined.ts";
+import { type LaunchFinding, groupFindings } from "../../services/manager/personas/launch-check.ts";
+import { parsePersona } from "../../shared/agents/persona-file.ts";
+import type { Agents } from "../../shared/client/agents/types.ts";
+import type { Session } from "../../shared/client/session/types.ts";
+import type { ManagerInfo } from "../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../shared/protocol/base/principals.ts";
+import { grantedCapabilities } from "../../shared/protocol/endpoint/capabilities.ts";
+import { OWN_ACTOR, exchangeOnce } from "../auth/sign-in.ts";
+import type { CliSessionOptions } from "../connection/session.ts";
+import type { Target } from "../connection/target.ts";
+import { grantedActors } from "../messaging/recipient.ts";
+import { plural } from "../output/text.ts";
+import { printLaunchFindings } from "./launch-findings.ts";
+import { isLocal, previewPersona, unreachableError } from "./team-personas.ts";
+import { type TeamChange, isStart } from "./team-plan.ts";
+
+export type TeamContext = CliSessionOptions & { readonly session: Session; readonly agents: Agents };
+
+const refuse = (code: ErrorCode, message: string, next: string): Error =>
+  notExecuted(code, message, `nothing was changed; ${next}`);
+
+/** Throws if the changes cannot all be made. Prints warnings about agents that would start but may not work. */
+export async function checkChanges(context: TeamContext, changes: readonly TeamChange[]): Promise<void> {
+  const { agents, target, out } = context;
+  const starts = changes.filter(isStart);
+  if (starts.length === 0) return;
+  const hosts = await hostsFor(context);
+  if (!isLocal(target)) await checkDefinitions(agents, changes);
+  checkCapacity(hosts, changes);
+  await Promise.all([checkNames(context, starts), checkPermissions(context, starts)]);
+
+  const named: [string, LaunchFinding[]][] = [];
+  // One at a time, because each check stores a copy that counts towards the owner's limits.
+  for (const change of starts) named.push([change.name, await askManagers(context, change, hosts.length)]);
+  const findings = groupFindings(named);
+  const [first, ...others] = findings.filter(({ level }) => level === "error");
+  printLaunchFindings(out, [...findings.filter(({ level }) => level !== "error"), ...others]);
+  if (first === undefined) return;
+  throw refuse(ErrorCode.FailedPrecondition, `the manager cannot start ${first.message}`, first.next);
+}
+
+/** The managers that could run the team. Only the local manager reads the personas in the state directory. */
+async function hostsFor({ agents, target }: TeamContext): Promise<ManagerInfo[]> {
+  const { managers, unreachable } = await agents.managers();
+  if (unreachable.length > 0) throw unreachableError(unreachable);
+  const only = isLocal(target) ? localInstance(target) : undefined;
+  const hosts = managers.filter(
+    ({ instanceId, execution, degraded }) =>
+      execution !== "none" && degraded === undefined && instanceId === (only ?? instanceId),
+  );
+  if (hosts.length > 0) return hosts;
+  throw refuse(ErrorCode.FailedPrecondition, "no manager can start the team's agents now", "run cotal doctor");
+}
+
+const localInstance = ({ state, space }: Target): string | undefined =>
+  readIfThere(join(planePaths(state).managed(space), "instance"))?.trim();
+
+/** Applies the rules of `persona-set` to all the personas, so that none is stored if one would be refused. */
+async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]): Promise<void> {
+  const { personas: stored } = await agents.personas();
+  const file = stored.find(({ name, source }) => source === "file" && changes.some(({ persona }) => persona === name));
+  if (file !== undefined) {
+    throw refuse(ErrorCode.Conflict, `${file.name} is a persona file on a manager's host`, "rename the agent");
+  }
+  const wanted = changes.flatMap(({ persona: name, text }) => (text === undefined ? [] : { name, text }));
+  for (const { name, text } of wanted) parseDefinedPersona(text, `${name}.md`);
+  const others = stored.filter(
+    ({ name, source }) => source === "defined" && !changes.some(({ persona }) => persona === name),
+  );
+  const bytes = Buffer.byteLength(JSON.stringify(wanted));
+  if (wanted.length + others.length <= MAX_PERSONAS && bytes <= MAX_TOTAL_KIB * 1024) return;
+  throw refuse(
+    ErrorCode.ResourceExhausted,
+    `an owner may define at most ${MAX_PERSONAS} personas with ${MAX_TOTAL_KIB} KiB in total`,
+    "make the team smaller, or remove others with cotal persona remove",
+  );
+}
+
+function checkCapacity(hosts: readonly ManagerInfo[], changes: readonly TeamChange[]): void {
+  const freed = (id: string): number =>
+    changes.filter(({ action, running }) => action !== "keep" && running?.manager === id).length;
+  const free = hosts.reduce((sum, host) => sum + Math.max(0, host.capacity - host.agents + freed(host.instanceId)), 0);
+  const needed = changes.filter(isStart).length;
+  if (needed <= free) return;
+  throw refuse(
+    ErrorCode.ResourceExhausted,
+    `the team has ${plural(needed, "agent")} to start, but there is capacity for ${free}`,
+    "despawn other agents, or raise COTAL_MANAGER_CAPACITY",
+  );
+}
+
+/** An agent cannot have the name of another of its owner's actors, such as one that `cotal mcp --as` created. */
+async function checkNames({ session, agents, target }: TeamContext, starts: readonly TeamChange[]): Promise<void> {
+  const { owner } = session.me.principal;
+  const names = starts.filter(({ action }) => action === "start").map(({ name }) => name);
+  const addresses = names.map((actor) => dotForm({ owner, actor }));
+  if (names.length === 0) return;
+  const [granted, { agents: recent }, audiences] = await Promise.all([
+    // Only the operator can see an actor that has never signed in.
+    grantedActors(target, ...addresses).catch(() => []),
+    agents.list({ ended: true }),
+    Promise.all(addresses.map((to) => session.audience({ kind: "dm", to }))),
+  ]);
+  // The inbox of an agent that has just ended is removed a little later.
+  const hasInbox = (name: string, index: number): boolean =>
+    ["online", "offline"].includes(audiences[index]?.state ?? "") && recent.every((agent) => agent.name !== name);
+  const taken = names.find(
+    (name, index) => name === OWN_ACTOR || granted.some(({ actor }) => actor === name) || hasInbox(name, index),
+  );
+  if (taken === undefined) return;
+  throw refuse(
+    ErrorCode.Conflict,
+    `the name ${taken} is in use by another of your actors`,
+    `rename the agent${taken === OWN_ACTOR ? "" : `, or free the name with cotal actor revoke ${owner}.${taken}`}`,
+  );
+}
+
+async function checkPermissions(context: TeamContext, starts: readonly TeamChange[]): Promise<void> {
+  const { target, credentials, session } = context;
+  const grant = credentials.kind === "user" ? (await exchangeOnce(target, credentials.actor)).grant : undefined;
+  for (const { name, persona: file, text = "" } of starts) {
+    const { persona } = parsePersona(text, `${file}.md`);
+    const wanted = { ...persona, capabilities: grantedCapabilities(persona.capabilities ?? []) };
+    const isOwn = persona.owner === undefined || persona.owner === session.me.principal.owner;
+    const excess = isOwn ? excessOf(grant, wanted) : "its persona is reserved for another owner";
+    if (excess === undefined) continue;
+    throw refuse(ErrorCode.PermissionDenied, `cannot spawn ${name}: ${excess}`, "remove that from the persona");
+  }
+}
+
+function excessOf(grant: ActorPermissions | undefined, wanted: ActorPermissions): string | undefined {
+  const personal = wanted.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
+  if (personal !== undefined) return `the capability ${personal} is for people`;
+  const excess = grant && excessDelegation(grant, wanted);
+  return excess && `${excess}, which you may not`;
+}
+
+/** Returns the findings of a manager that could start the agent, or else why none can. */
+async function askManagers(context: TeamContext, change: TeamChange, hostCount: number): Promise<LaunchFinding[]> {
+  const listed = await previewPersona(context.agents, context.target, change.persona, change.text ?? "");
+  const checks = listed.flatMap((persona) => persona.checks ?? []);
+  const usable = checks.filter(({ agent }) => agent !== undefined);
+  const [best] = usable.toSorted((a, b) => a.findings.length - b.findings.length);
+  if (best !== undefined) {
+    // A running agent of the same preset shows that a sign-in which was not found may still work.
+    const mayBreak = change.running !== undefined && change.running.agent !== best.agent;
+    return best.findings.map((finding) => (mayBreak ? requireSignIn(finding) : finding));
+  }
+  if (checks.length >= hostCount) return checks.flatMap(({ findings }) => findings);
+  if (listed.every(({ problem }) => problem !== undefined)) {
+    const message = listed[0]?.problem ?? "its persona was not found";
+    return [{ level: "error", about: "launch", message, next: "run cotal doctor" }];
+  }
+  const message = "its program was not checked on every manager";
+  return [
+    ...checks.flatMap(({ findings }) => findings).map((finding) => withLevel(finding, "warning")),
+    { level: "note", about: "launch", message, next: "upgrade the managers" },
+  ];
+}
+
+const withLevel = (finding: LaunchFinding, level: LaunchFinding["level"]): LaunchFinding => ({ ...finding, level });
+
+function requireSignIn(finding: LaunchFinding): LaunchFinding {
+  if (finding.about !== "sign-in" || finding.level !== "warning") return finding;
+  return { ...finding, level: "error", next: `${finding.next}; to try anyway, run cotal team down first` };
+}
