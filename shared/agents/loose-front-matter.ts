@@ -9,17 +9,16 @@
 import { type CotalError, badRequest } from "../protocol/base/errors.ts";
 import { FIELD_NAMES } from "./persona.ts";
 import { IGNORED_FIELDS } from "./subagent-fields.ts";
-import { type YamlFile, parseYamlFile, similarName } from "./yaml-file.ts";
+import { type YamlFile, parseYamlFile, similarName, visibleText } from "./yaml-file.ts";
 
 const KNOWN_FIELDS = new Set([...FIELD_NAMES, ...IGNORED_FIELDS.keys(), "color", "<<"]);
 const TOOL_LISTS = ["tools", "disallowedTools"];
-const RESTRICTIONS = ["permissions", "acceptFrom", ...TOOL_LISTS];
 /** These start lines of the sample conversations in a description. */
 const SPEAKERS = new Set(["user", "assistant", "context", "commentary", "example", "examples"]);
 const SIMPLE_FIELD = /^([\w-]+):[ \t]+(\S.*)$/;
 
 /** Also finds keys with mistakes that YAML will report, such as `permissions = deny`. */
-const keyOf = (line: string): string => /^\s*["']?([\w-]+|<<)["']?\s*[:=]/.exec(line)?.[1] ?? "";
+const keyOf = (line: string): string => /^\s*["']?([\w-]+|<<)["']?\s*[:=]/.exec(visibleText(line))?.[1] ?? "";
 const isIndented = (line = ""): boolean => /^\s/.test(line);
 const count = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0;
 const hasOpenQuote = (value: string): boolean => /^["']/.test(value) && !value.includes(value.charAt(0), 1);
@@ -63,9 +62,10 @@ function quoteDescription(lines: readonly string[], file: string, warnings: stri
     if (FIELD_NAMES.includes(key) && key !== "name" && key !== "description") {
       throw ambiguous(file, index, lines[index] ?? "");
     }
-    const similar = similarName(key, RESTRICTIONS);
+    const word = /[\w-]{2,}/.exec(lines[index] ?? "")?.[0] ?? "";
+    const similar = similarName(word, ["permissions", "acceptFrom"]) ?? similarName(key, TOOL_LISTS);
     if (similar === undefined) continue;
-    warnings.push(`${file}:${index + 1}: ${key}: this line is read as part of the description, not as ${similar}`);
+    warnings.push(`${file}:${index + 1}: ${word}: this line is read as part of the description, not as ${similar}`);
   }
   return [
     ...lines.slice(0, start),

@@ -20,6 +20,12 @@ export type YamlFile = {
 const CHANNEL_FIELDS = new Set(["subscribe", "allowSubscribe", "allowPublish", "quiet", "muted"]);
 /** A line such as `#general:` followed by a more deeply indented line. */
 const KEY_WITH_CHILDREN = /^( *)#\S+: *\n\1 +[^\s#]/;
+/** What copying from a web page, a chat or a terminal leaves behind. */
+const PASTED_TEXT = [
+  [/\u00a0/, "a non-breaking space"],
+  [/^\s*```/, "a Markdown code fence"],
+  [/\p{Cc}\[[\d;]*m/u, "a terminal's colour codes"],
+] as const;
 const MAX_ALIASES = 200;
 const FIX_HINT = "correct the file and try again";
 
@@ -32,7 +38,8 @@ export function parseYamlFile(text: string, file: string): YamlFile {
   const [syntax] = document.errors;
   if (syntax !== undefined) {
     const line = text.split("\n")[lines.linePos(syntax.pos[0]).line - 1];
-    const cause = line?.includes("\u00a0") === true ? "the line contains a non-breaking space" : syntax.message;
+    const pasted = PASTED_TEXT.find(([pattern]) => pattern.test(line ?? ""));
+    const cause = pasted === undefined ? syntax.message : `the line contains ${pasted[1]}`;
     throw badRequest(
       `${at(syntax.pos[0])}: invalid YAML: ${cause}`,
       "indent with spaces, and quote values that contain a colon or start with * or >",
@@ -125,11 +132,14 @@ export function omitEmpty(fields: Readonly<Record<string, unknown>>): Record<str
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null));
 }
 
+/** Removes colour codes and invisible characters, and replaces full-width ones. */
+export const visibleText = (text: string): string => text.replaceAll(/\p{Cc}\[[\d;]*m|\p{Cf}/gu, "").normalize("NFKC");
+
 /** Returns the known name that differs from `name` only in case and separators, or by one typing mistake. */
 export function similarName(name: string, known: readonly string[]): string | undefined {
   // Two words are one mistake apart if they are equal after dropping at most one letter from each.
   const variants = (word: string): string[] => {
-    const plain = word.slice(0, 64).toLowerCase().replaceAll(/[-_ ]/g, "");
+    const plain = visibleText(word).slice(0, 64).toLowerCase().replaceAll(/[-_ ]/g, "");
     return [plain, ...plain.split("").map((_, index) => plain.slice(0, index) + plain.slice(index + 1))];
   };
   const own = new Set(variants(name));

@@ -61,6 +61,7 @@ describe("persona files", () => {
     ["command: node agent.js", "3: command: expected a list"],
     ["env: [KEY=secret]", "3: env.0: list the names"],
     ["role:\u00a0a\nmodel: b", "3: invalid YAML: the line contains a non-breaking space"],
+    ["```yaml\nmodel: b", "3: invalid YAML: the line contains a Markdown code fence"],
     ["agent: qwen", "3: invalid YAML"],
   ])("rejects %j with its line and field", (fields, expected) => {
     const { message } = refusal(() => persona(fields));
@@ -70,6 +71,7 @@ describe("persona files", () => {
 
   test.each([
     ["subscibe: general", "did you mean subscribe?"],
+    ["\u001B[32mpermissions\u001B[0m: deny", "did you mean permissions?"],
     ["allow_publish: [a]", "did you mean allowPublish?"],
     ["description: posts in #reviews", "YAML reads #reviews"],
     ["subscribe:\n  #general", "YAML reads #general"],

@@ -57,6 +57,7 @@ describe("an unquoted description", () => {
     ['description: "Set\npermissions: allow\nnote: to skip"', "3: permissions: cannot tell"],
     ["description: Use: it\npermissions = deny\nmodel: opus", "3: invalid YAML"],
     ["description: Use: it\npermissions: deny\npermissions: allow", "4: invalid YAML"],
+    ["description: Use: it\npermissions：deny\nmodel: opus", "3: invalid YAML"],
     ["description: Use: it\nacceptFrom: *", "3: invalid YAML"],
     ["description: Use: it\nmore text\npermissions: always", "4: permissions: expected"],
     ["description: Use: it\nsubscribe: #general", "3: subscribe: YAML reads #general"],
@@ -64,9 +65,12 @@ describe("an unquoted description", () => {
     expect(refusal(() => read(fields)).message).toContain(`reviewer.md:${expected}`);
   });
 
-  test.each(["permisions: deny", "Permissions: deny", "accept_from: lead"])("warns about a following %j", (line) => {
-    expect(read(`description: Use: it\n${line}`).warnings).toEqual([expect.stringContaining("reviewer.md:3: ")]);
-  });
+  test.each(["permisions: deny", "Permissions: deny", "accept_from: lead", "permissions deny", "- acceptFrom: lead"])(
+    "warns about a following %j",
+    (line) => {
+      expect(read(`description: Use: it\n${line}`).warnings).toEqual([expect.stringContaining("reviewer.md:3: ")]);
+    },
+  );
 
   test("never changes the permissions that follow it", () => {
     const pieces = ["a", ": ", " #", '"', "'", "\n", "\n  ", "<example>", "</example>", "|", "[", "user: ", "- ", "&"];
