@@ -57,7 +57,12 @@ function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents)
       "ps --all",
     ],
     [others("restarting"), "agent", "waiting to restart", "ps"],
-    [total(({ brokenPersonas }) => brokenPersonas) - (own?.brokenFiles ?? 0), "persona file", "with errors", "persona list"],
+    [
+      total(({ brokenPersonas }) => brokenPersonas) - (own?.brokenFiles ?? 0),
+      "persona file",
+      "with errors",
+      "persona list",
+    ],
   ] as const;
   for (const [count, noun, problem, command] of counts) {
     if (count > 0) findings.push(warning(`${plural(count, noun)} ${problem}`, `see why with cotal ${command}`));

@@ -47,10 +47,19 @@ export function convertSubagentFields(given: Readonly<Record<string, unknown>>, 
     const tools = parseTools(given[field], (problem) => warn(field, problem));
     if (tools === undefined) delete fields[field];
     else fields[field] = tools === "all" ? undefined : tools;
-    if (tools === "all" && field === "disallowedTools") fields["tools"] = [];
+    if (field !== "disallowedTools" || tools === undefined) continue;
+    if (tools === "all") fields["tools"] = [];
+    else fields[field] = [...new Set(tools.flatMap(withSingleRules))];
   }
   if (given["tools"] === "") warn("tools", "an empty text allows no tools; remove the field to allow all");
   return fields;
+}
+
+/** `Bash(a, b)` may be one rule with a comma or two rules, so a list of forbidden tools gets all three. */
+function withSingleRules(entry: string): string[] {
+  const [, tool, rules = ""] = /^([^(]+)\((.*)\)$/s.exec(entry) ?? [];
+  const parts = splitOutsideParentheses(rules, /,/);
+  return parts.length < 2 ? [entry] : [entry, ...parts.map((rule) => `${tool}(${rule})`)];
 }
 
 /** Returns `undefined` if the value is not understood. */

@@ -103,8 +103,6 @@ describe("tool lists", () => {
     ["Read Grep Bash(git log:*)", ["Read", "Grep", "Bash(git log:*)"]],
     ['"Read", "Grep"', ["Read", "Grep"]],
     ["\n  - Read\n  - Grep", ["Read", "Grep"]],
-    [`Read, ${RULE}`, ["Read", RULE]],
-    [`[Read, ${RULE}]`, ["Read", RULE]],
     ["Bash(echo a: b) # a comment", ["Bash(echo a: b)"]],
     ["[]", []],
     ["none", []],
@@ -115,6 +113,13 @@ describe("tool lists", () => {
       expect([persona[field], warnings]).toEqual([expected, []]);
       expect(parsePersona(formatPersona(persona), "other.md").persona).toEqual(persona);
     }
+  });
+
+  test.each([`Read, ${RULE}`, `[Read, ${RULE}]`])("%j is not split in parentheses, but forbids each rule", (value) => {
+    const { persona } = read(`tools: ${value}\ndisallowedTools: ${value}`);
+    expect(persona.tools).toEqual(["Read", RULE]);
+    expect(persona.disallowedTools).toEqual(["Read", RULE, "Bash(git diff:*)", "Bash(git log:*)"]);
+    expect(parsePersona(formatPersona(persona), "other.md").persona).toEqual(persona);
   });
 
   test.each(["*", '"*"', "[*]", '["*"]', "\n  - *", "All tools"])("%j means every tool", (value) => {
