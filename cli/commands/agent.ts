@@ -4,6 +4,7 @@ import type { ControlAction } from "../../shared/protocol/api/manager-shapes.ts"
 import { reportUnreachable, withAgents } from "../agents/connect.ts";
 import { agentItem, agentTable, detailLines } from "../agents/format.ts";
 import { localDirectories, workspaceOf } from "../agents/project.ts";
+import { localWorkspace } from "../connection/project-notices.ts";
 import { type Exit, wholeNumber } from "../exit.ts";
 import { logLine } from "../agents/log-line.ts";
 import { oneLine } from "../output/text.ts";
@@ -31,11 +32,17 @@ async function ps(invocation: Invocation<PsOptions>): Promise<Exit> {
   const running = listing.agents.filter(({ ended, state }) => ended === undefined || state === "stopping");
   const shown = all ? listing.agents : running;
   const directoryOf = localDirectories(target);
-  for (const agent of shown) out.item({ ...agentItem(agent), project, directory: directoryOf(agent) });
+  const isLocal = localWorkspace(target) !== undefined;
   const details = shown.flatMap((agent) => {
-    const [name, directory = project] = [allOwners ? `${agent.owner}.${agent.name}` : agent.name, directoryOf(agent)];
-    const place = directory === project ? [] : [oneLine(`${name}: works in ${directory}`)];
-    return [...place, ...detailLines(out, agent, name)];
+    const [name, directory] = [allOwners ? `${agent.owner}.${agent.name}` : agent.name, directoryOf(agent)];
+    // Another manager has a workspace of its own.
+    const isElsewhere = isLocal && directory === undefined && agent.ended === undefined;
+    out.item({ ...agentItem(agent), project: isElsewhere ? undefined : project, directory });
+    return [
+      ...(isElsewhere ? [`${name}: works on manager ${agent.manager}`] : []),
+      ...(directory === undefined || directory === project ? [] : [oneLine(`${name}: works in ${directory}`)]),
+      ...detailLines(out, agent, name),
+    ];
   });
   if (project !== undefined) out.lines(`Project ${oneLine(project)} (space ${target.space})`);
   out.lines(...agentTable(shown, allOwners), ...(details.length === 0 ? [] : ["", ...details]));

@@ -56,8 +56,8 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   out.item(
     { ...agentItem(agent), project: isElsewhere ? undefined : project, directory },
     oneLine(`Started ${agent.name} (${agent.agent})${place === undefined ? "" : ` ${place}`}.`),
-    ...detailLines(out, agent),
   );
+  out.note(...detailLines(out, agent));
   const spaceFlag = options.space === undefined ? "" : ` --space ${target.space}`;
   out.note(`Message it with: cotal dm ${agent.name} 'hello'${spaceFlag}`);
 }
