@@ -55,7 +55,8 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   const place = isElsewhere ? `on manager ${agent.manager}` : (directory ?? project) && `in ${directory ?? project}`;
   out.item(
     { ...agentItem(agent), project: isElsewhere ? undefined : project, directory },
-    oneLine(`Started ${agent.name} (${agent.agent})${place === undefined ? "" : ` ${place}`}.`),
+    `Started ${agent.name} (${oneLine(agent.agent)}).`,
+    ...(place === undefined ? [] : [`It works ${oneLine(place)}.`]),
   );
   out.note(...detailLines(out, agent));
   const spaceFlag = options.space === undefined ? "" : ` --space ${target.space}`;
