@@ -1,42 +1,37 @@
 /**
  * Drives any program in a pseudo-terminal. A prompt is typed in, and the turn ends when the output has stopped.
  *
- * An emulator holds the screen for viewers. They get each chunk only after the emulator has processed it, so a copy of
- * the screen and the output after it neither overlap nor leave a gap.
+ * Invariants
+ * 1. The screen is checked before the text is typed, and again before Enter. Neither is sent while the program asks a
+ *    question or a person has typed part of a line.
+ * 2. While a question is open, the agent is `waiting`, and no turn starts or ends.
  */
 import { createRequire } from "node:module";
-import { join } from "node:path";
 import type * as Pty from "@lydell/node-pty";
-import type * as Serialize from "@xterm/addon-serialize";
-import type * as Xterm from "@xterm/headless";
 import { pause } from "../../../../shared/async/wait.ts";
-import { badRequest } from "../../../../shared/protocol/base/errors.ts";
-import type { Controls, RunnerContext } from "../context.ts";
-import type { AttachFrame } from "../control/protocol.ts";
-import type { ReplyStream } from "../control/socket.ts";
+import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import type { RunnerContext } from "../context.ts";
 import { markDescendants } from "../descendants.ts";
-import { replaceFile } from "../files.ts";
 import { outputRecorder } from "../transcript.ts";
 import { type Exit, superviseProgram } from "./child.ts";
-import type { Driver } from "./driver.ts";
+import type { BackgroundListener, Driver } from "./driver.ts";
+import { TerminalInput } from "./terminal-input.ts";
+import { INITIAL_SIZE, type Screen, emulateScreen } from "./terminal-screen.ts";
+import { typedForm } from "./terminal-text.ts";
 
-export type TerminalDriver = Driver &
-  Required<Pick<Controls, "attach" | "resize">> & { readonly write: (data: string) => void };
+export type TerminalDriver = Driver & Pick<Screen, "attach" | "resize"> & { readonly write: (data: string) => void };
 
-const INITIAL_SIZE = { cols: 120, rows: 32 };
-const MAX_SIZE = 500;
-const SCROLLBACK_LINES = 200;
-const MAX_UNPROCESSED_LENGTH = 256 * 1024;
-/** In line mode, macOS discards input beyond 1024 bytes. */
-const MAX_TYPED_BYTES = 1000;
-/** Some programs treat an Enter that arrives with the text as part of a paste. */
-const ENTER_DELAY_MS = 50;
+/** Some programs treat an Enter that arrives with the text as part of a paste. The delay also lets a question appear. */
+const ENTER_DELAY_MS = { min: 50, max: 500 };
+/** How soon after output or a key the screen is checked. A silent terminal is not checked. */
+const INSPECT_MS = 100;
+const MAX_QUESTION_LENGTH = 120;
 
-// These packages are loaded only for terminal agents, and node-pty has a native addon that cannot be bundled.
+// node-pty has a native addon that cannot be bundled.
 const load = createRequire(import.meta.url);
 
 export function openTerminal(context: RunnerContext): TerminalDriver {
-  const { command, launch, timings } = context;
+  const { command, launch } = context;
   const env = { ...command.env, ...markDescendants() };
   const options = { ...INITIAL_SIZE, ...launch.user, name: "xterm-256color", cwd: launch.cwd, env };
   const pty = (load("@lydell/node-pty") as typeof Pty).spawn(command.file, [...command.args], options);
@@ -49,100 +44,134 @@ export function openTerminal(context: RunnerContext): TerminalDriver {
     pty.pid,
     exited.finally(() => record("\n")),
   );
-
-  let activeAt = performance.now();
-  let turn = new AbortController();
-  pty.onData((data) => {
-    activeAt = performance.now();
-    record(data);
-  });
-  const write = (data: string): void => {
-    activeAt = performance.now();
-    pty.write(data);
-  };
-  const waitForQuiet = async (deadline: number): Promise<void> => {
-    const remaining = (): number => Math.min(deadline, activeAt + timings.quietMs) - performance.now();
-    while (!turn.signal.aborted && remaining() > 0) await pause(remaining(), turn.signal);
-  };
-  return {
-    ...emulateScreen(pty),
-    write,
-    prompt: async (text) => {
-      turn = new AbortController();
-      // Let the program finish starting, or a person finish typing.
-      await waitForQuiet(performance.now() + 5 * timings.quietMs);
-      if (!turn.signal.aborted) {
-        write(typedForm(context, text));
-        await pause(ENTER_DELAY_MS, undefined);
-        write("\r");
-        await waitForQuiet(Infinity);
-      }
-      return { ended: "normally", text: "" };
-    },
-    cancel: () => {
-      write("\x03");
-      turn.abort();
-    },
-  };
+  pty.onData(record);
+  return new Terminal(context, pty);
 }
 
-/**
- * Returns the prompt as one line to type, or a line that names a file with the prompt if it is too long. Other actors'
- * text is inside JSON strings, where the escapes keep a shell from expanding it.
- */
-function typedForm({ dir, launch }: RunnerContext, text: string): string {
-  const line = text.replace(/\n+/g, " ").replace(/[$`!]/g, (match) => `\\u00${match.charCodeAt(0).toString(16)}`);
-  if (Buffer.byteLength(line) <= MAX_TYPED_BYTES) return line;
-  return `Cotal has messages for you in ${JSON.stringify(replaceFile(join(dir, "prompt.txt"), text, launch.user))}`;
-}
+class Terminal implements TerminalDriver {
+  readonly attach: Screen["attach"];
+  readonly resize: Screen["resize"];
+  readonly #context: RunnerContext;
+  readonly #screen: Screen;
+  readonly #input: TerminalInput;
+  /** When the terminal will have been silent for long enough. A program gets longer to show its first screen. */
+  #quietAt: number;
+  #turn: { readonly cancelled: AbortController; isEntered: boolean } | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #wake = new AbortController();
+  #scheduler: BackgroundListener | undefined;
+  /** Why the agent is waiting for a person. */
+  #reason: string | undefined;
 
-function emulateScreen(pty: Pty.IPty): Pick<TerminalDriver, "attach" | "resize"> {
-  const { Terminal } = load("@xterm/headless") as typeof Xterm;
-  const screen = new Terminal({
-    ...INITIAL_SIZE,
-    scrollback: SCROLLBACK_LINES,
-    allowProposedApi: true,
-    logLevel: "off",
-  });
-  const serializer = new (load("@xterm/addon-serialize") as typeof Serialize).SerializeAddon();
-  screen.loadAddon(serializer);
-  /** Viewers that are up to date. One that falls behind is removed until it can take a new copy of the screen. */
-  const viewers = new Set<ReplyStream<AttachFrame>>();
-  const redraw = (viewer: ReplyStream<AttachFrame>): void => {
-    viewers.add(viewer);
-    viewer.send({ kind: "screen", data: serializer.serialize(), cols: screen.cols, rows: screen.rows });
-  };
-  let unprocessed = 0;
-  pty.onData((data) => {
-    if ((unprocessed += data.length) > MAX_UNPROCESSED_LENGTH) pty.pause();
-    screen.write(data, () => {
-      if ((unprocessed -= data.length) === 0) pty.resume();
-      for (const viewer of viewers) {
-        if (viewer.isBehind()) viewers.delete(viewer);
-        else viewer.send({ kind: "output", data });
-      }
+  constructor(context: RunnerContext, pty: Pty.IPty) {
+    this.#context = context;
+    this.#screen = emulateScreen(pty);
+    ({ attach: this.attach, resize: this.resize } = this.#screen);
+    this.#quietAt = performance.now() + 5 * context.timings.quietMs;
+    this.#input = new TerminalInput((data) => {
+      pty.write(data);
+      this.#onActivity();
     });
-  });
-  // Programs wait for answers to queries such as the cursor position. The emulator answers only if no viewer's
-  // terminal is there to do so.
-  screen.onData((answer) => {
-    if (viewers.size === 0) pty.write(answer);
-  });
-  return {
-    attach: (viewer) => {
-      redraw(viewer);
-      viewer.onDrain(() => {
-        if (!viewers.has(viewer)) redraw(viewer);
-      });
-      viewer.signal.addEventListener("abort", () => viewers.delete(viewer), { once: true });
-    },
-    resize: ({ cols, rows }) => {
-      if (![cols, rows].every((size) => Number.isInteger(size) && size >= 2 && size <= MAX_SIZE)) {
-        throw badRequest(`a terminal must have 2 to ${MAX_SIZE} columns and rows`);
-      }
-      pty.resize(cols, rows);
-      screen.resize(cols, rows);
-      for (const viewer of viewers) redraw(viewer);
-    },
+    pty.onData((data) => {
+      this.#input.onOutput(data);
+      this.#onActivity();
+    });
+    // The scheduler sets the state too.
+    context.status.watch(() => this.#showWaiting(), context.stopping);
+  }
+
+  readonly write = (data: string): void => this.#input.press(data);
+
+  readonly onBackground = (listener: BackgroundListener): void => {
+    this.#scheduler = listener;
+    if (this.#reason !== undefined) listener.busy(true);
   };
+
+  readonly cancel = (): void => {
+    // Before its Enter, a turn has given the program nothing to interrupt.
+    if (this.#turn?.isEntered !== false) this.#input.press("\x03");
+    this.#turn?.cancelled.abort();
+    this.#wake.abort();
+  };
+
+  readonly prompt: Driver["prompt"] = async (text) => {
+    const { dir, launch, timings, stopping } = this.#context;
+    const turn = { cancelled: new AbortController(), isEntered: false };
+    const isOver = (): boolean => turn.cancelled.signal.aborted || stopping.aborted;
+    const isFree = (): boolean => this.#input.question === undefined && !this.#input.hasDraft;
+    this.#turn = turn;
+    try {
+      const line = typedForm(dir, text, launch.user);
+      while (!turn.isEntered && !isOver()) {
+        // A program that never goes quiet must still get its messages.
+        await this.#waitUntil(isFree, isOver, 5 * timings.quietMs);
+        if (isOver()) break;
+        this.#input.type(line, this.#screen.acceptsPaste());
+        await pause(Math.min(Math.max(timings.quietMs, ENTER_DELAY_MS.min), ENTER_DELAY_MS.max), turn.cancelled.signal);
+        await this.#inspect();
+        turn.isEntered = !isOver() && isFree() && this.#input.isTyped;
+      }
+      if (turn.isEntered) this.#input.enter();
+      await this.#waitUntil(() => this.#input.question === undefined, isOver, Infinity);
+      return { ended: "normally", text: "" };
+    } catch (thrown) {
+      return { ended: "with-error", message: toCotalError(thrown).message };
+    } finally {
+      this.#turn = undefined;
+      this.#report();
+    }
+  };
+
+  /** Waits until `isReady` holds and the terminal is quiet, or until `isReady` has held for `patienceMs`. */
+  async #waitUntil(isReady: () => boolean, isOver: () => boolean, patienceMs: number): Promise<void> {
+    let deadline = performance.now() + patienceMs;
+    while (!isOver()) {
+      await this.#inspect();
+      const remainingMs = isReady() ? Math.min(deadline, this.#quietAt) - performance.now() : Infinity;
+      if (remainingMs <= 0 || isOver()) return;
+      this.#wake = new AbortController();
+      await pause(remainingMs, this.#wake.signal);
+      if (remainingMs === Infinity) deadline = performance.now() + patienceMs;
+    }
+  }
+
+  #onActivity(): void {
+    this.#quietAt = performance.now() + this.#context.timings.quietMs;
+    if (this.#timer !== undefined) return;
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      void this.#inspect().then(() => this.#wake.abort());
+    }, INSPECT_MS);
+  }
+
+  async #inspect(): Promise<void> {
+    this.#input.inspect(await this.#screen.read());
+    this.#report();
+  }
+
+  #report(): void {
+    const { launch, status, transcript, stopping } = this.#context;
+    const { question, hasDraft } = this.#input;
+    const attach = `cotal attach ${launch.access.name}`;
+    let reason: string | undefined;
+    if (question !== undefined)
+      reason = `its terminal asks "${transcript.clean(question, MAX_QUESTION_LENGTH)}"; answer with ${attach}`;
+    else if (hasDraft && this.#turn?.isEntered === false)
+      reason = `its terminal has a half-typed line; send or erase it with ${attach}`;
+    if (reason === this.#reason || stopping.aborted) return;
+    if (this.#reason === undefined) transcript.add("runner", `Waiting, because ${reason}`);
+    this.#reason = reason;
+    if (reason === undefined && status.get().state === "waiting")
+      status.set({ state: this.#turn === undefined ? "idle" : "working", reason: undefined });
+    this.#scheduler?.busy(reason !== undefined);
+    this.#showWaiting();
+  }
+
+  #showWaiting(): void {
+    const { status } = this.#context;
+    const { state, reason } = status.get();
+    const isShown = state === "waiting" && reason === this.#reason;
+    if (this.#reason !== undefined && !isShown && ["idle", "working", "waiting"].includes(state))
+      status.set({ state: "waiting", reason: this.#reason });
+  }
 }
