@@ -54,7 +54,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
           </>
         }
       >
-        {state === "waiting" && (
+        {state === "waiting" && agent.agent !== "terminal" && (
           <a class="button primary" href="/approvals">
             See approvals
           </a>

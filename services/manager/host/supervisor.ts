@@ -14,7 +14,7 @@ import { dashForm } from "../../../shared/protocol/base/principals.ts";
 import { isUnreachable } from "../../../shared/service/wait.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { Failure } from "../runner/control/protocol.ts";
-import { readTranscript } from "../runner/transcript.ts";
+import { readTranscript, shorten } from "../runner/transcript.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 import { withdrawStaleApprovals } from "./approvals.ts";
@@ -200,7 +200,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   const { agentId, uids, goal } = record;
   const log = readTranscript(directory, { limit: LOG_TAIL.entries }).map((entry) => ({
     ...entry,
-    text: entry.text.slice(0, LOG_TAIL.characters),
+    text: shorten(entry.text, LOG_TAIL.characters),
   }));
   context.files.addEnded({
     agentId,

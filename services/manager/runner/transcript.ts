@@ -31,9 +31,7 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   const clean: Transcript["clean"] = (text, maxLength = MAX_ENTRY_LENGTH) => {
     const plain = stripVTControlCharacters(text).replaceAll("\t", "  ").replace(CONTROL_CHARACTERS, "");
     // Redact first, because a part of a secret might not be recognised.
-    const safe = redactor.redactWords(plain).trimEnd();
-    if (safe.length <= maxLength) return safe;
-    return `${safe.slice(0, maxLength).toWellFormed()}… (cut from ${safe.length} characters)`;
+    return shorten(redactor.redactWords(plain).trimEnd(), maxLength);
   };
   const write = (entry: TranscriptEntry): void => {
     if (bytes >= MAX_FILE_BYTES) {
@@ -62,6 +60,11 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
       signal.addEventListener("abort", () => listeners.delete(listener), { once: true });
     },
   };
+}
+
+export function shorten(text: string, maxLength: number): string {
+  if (text.length <= maxLength) return text;
+  return `${text.slice(0, maxLength).toWellFormed()}… (cut from ${text.length} characters)`;
 }
 
 export type TranscriptRange = { readonly after?: number | undefined; readonly limit: number };
