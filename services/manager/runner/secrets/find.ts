@@ -6,7 +6,15 @@
  *    break or a substitution, and includes a shell operator only inside the quotes of a plain assignment.
  * 2. The time is linear in the length of the text.
  */
-import { FILE_COMMAND, RUN_COMMAND, type Scope, isMeaningful, looksGenerated, scopeOf } from "./words.ts";
+import {
+  FILE_COMMAND,
+  RUN_COMMAND,
+  SPLITTING_COMMAND,
+  type Scope,
+  isMeaningful,
+  looksGenerated,
+  scopeOf,
+} from "./words.ts";
 
 export type Span = readonly [start: number, end: number];
 
@@ -16,7 +24,8 @@ const UNQUOTED = new RegExp(`${PLAIN}+`, "uy");
 const QUOTED = /(\\{0,8}["'])((?:(?!\1)[^\n])*)\1/y;
 const NAME = /(?<![\w.-])[\w.-]{3,80}(?![\w.-])/g;
 /** What joins a name to its value: an assignment, a field, the next element of an array, or the next argument. */
-const JOINER = /(?:\\{0,8}["']\]?)?(?:(=(?![=>\s]))|[ \t]{0,32}(:=|=>|=(?!=)|:(?!:))[ \t]{0,32}|(, ?))|[ \t]{1,32}/y;
+const JOINER =
+  /(?:\\{0,8}["']\]?)?(?:(=(?![=>\s]))|[ \t]{0,32}(:=|=>|=(?!=)|:(?!:))[ \t]{0,32}|(, ?))|[ \t]{1,32}(?:\\\n[ \t]{0,32})?/y;
 const SCHEME = /(\\{0,8}["'])?(?:bearer|basic|token|bot|apikey) {1,4}/iy;
 const LINE_END = /[ \t]{0,32}(?:#|\r?$)/my;
 const TYPE_NAME = /^(?:string|str|number|int|bool|boolean|bytes|any|unknown|required|optional|write|read)$/i;
@@ -102,7 +111,7 @@ function namedSecrets(text: string, shell: Shell): Span[] {
     if (value.length > MAX_SEARCHED_VALUE) searched = end;
 
     let isCertain: boolean;
-    if (scheme !== null) isCertain = true;
+    if (scheme !== null || /(?:^|\n)[+-]?ENV $/.test(before)) isCertain = true;
     else if (assignment === undefined && field === undefined) {
       isCertain = name.startsWith("-") && !value.startsWith("-") && (comma === undefined || isQuoted);
     } else if (isQuoted) isCertain = true;
@@ -146,7 +155,7 @@ function readValue(
   const start = at + quote.length;
   const isLiteral = isAssignment && shell.openingQuotes.has(at);
   // The quote may really close an earlier string, or the program may parse its arguments again.
-  const hasSyntax = /[;|&<>()"'\\]|^\s|\s$/.test(content) || (/[\s$*]/.test(content) && shell.isCode(at));
+  const hasSyntax = /[;|&<>()"'\\]|^\s|\s$/.test(content) || (/[\s$*]/.test(content) && shell.isSplit(at));
   const isWhole = quote !== "" && (isLiteral || !hasSyntax) && !isMeaningful(content);
   if (isWhole) return { start, value: content, isQuoted: true };
   const value = /\s/.test(content) ? "" : (matchAt(UNQUOTED, text, start)?.[0] ?? "");
@@ -156,26 +165,27 @@ function readValue(
 type Shell = {
   /** Whether a position is among the arguments of a `FILE_COMMAND`. */
   readonly isOperand: (at: number) => boolean;
-  /** Whether a position is among the arguments of a `RUN_COMMAND`. */
-  readonly isCode: (at: number) => boolean;
-  /** Variables that are expanded as a command, or in the arguments of either kind of command. */
+  /** Whether a position is among the arguments of a `SPLITTING_COMMAND`. */
+  readonly isSplit: (at: number) => boolean;
+  /** Variables that are expanded as a command, or in the arguments of a `FILE_COMMAND` or a `RUN_COMMAND`. */
   readonly runVariables: ReadonlySet<string>;
   /** The positions of the quotes that certainly open a string. */
   readonly openingQuotes: ReadonlySet<number>;
 };
 
 function readShell(text: string): Shell {
-  const [operands, code] = [new Uint8Array(text.length), new Uint8Array(text.length)];
+  const [operands, split] = [new Uint8Array(text.length), new Uint8Array(text.length)];
   const runVariables = new Set<string>();
   for (const { index, 0: command } of text.matchAll(/(?:\\\n|[^;|&\n`(]){1,65536}/g)) {
     const end = index + command.length;
     const [file, run] = [command.search(FILE_COMMAND), command.search(RUN_COMMAND)];
     if (file >= 0) operands.fill(1, index + file, end);
-    if (run >= 0) code.fill(1, index + run, end);
+    const splitter = command.search(SPLITTING_COMMAND);
+    if (splitter >= 0) split.fill(1, index + splitter, end);
     const first = command.search(/[^\s"]/);
     const isPiped = /^\| ?(?:ba|z)?sh\b/.test(text.slice(end, end + 8));
     for (const { index: at, 1: name = "" } of command.matchAll(/\$\{?(\w+)/g)) {
-      if (at === first || isPiped || operands[index + at] === 1 || code[index + at] === 1) runVariables.add(name);
+      if (at === first || isPiped || operands[index + at] === 1 || (run >= 0 && at > run)) runVariables.add(name);
     }
   }
   const openingQuotes = new Set<number>();
@@ -184,5 +194,5 @@ function readShell(text: string): Shell {
     if (token.startsWith("#") ? /["']/.test(token) : token.length === 1 || /[\\`]|\$[({]/.test(token)) break;
     openingQuotes.add(index);
   }
-  return { isOperand: (at) => operands[at] === 1, isCode: (at) => code[at] === 1, runVariables, openingQuotes };
+  return { isOperand: (at) => operands[at] === 1, isSplit: (at) => split[at] === 1, runVariables, openingQuotes };
 }

@@ -15,6 +15,9 @@ export const FILE_COMMAND =
 export const RUN_COMMAND =
   /(?<![\w.-])(?:eval|exec|source|(?:ba|da|z|k|s)?sh|su|sudo|xargs|watch|node|perl|ruby|python3?|wget|reboot)(?=\s|$)/;
 
+/** Programs that split their arguments into words again, so that quotes do not keep a value together. */
+export const SPLITTING_COMMAND = /(?<![\w.-])(?:eval|ssh|su|watch|xargs|(?:ba|da|z|k)?sh +-\w*c(?! +["']))(?=\s)/;
+
 /** Returns undefined if a variable, option or field of this name does not hold a secret. */
 export function scopeOf(name: string): Scope | undefined {
   const words = name
