@@ -135,14 +135,18 @@ test("a team file of another project runs in this project's space, and commands 
   await json(first, "team", "down", file);
 });
 
-test("ps shows an agent's complete detail on a line of its own", async () => {
+test("spawn and ps show an agent's complete detail on a line of its own", async () => {
+  writeFiles(first, {
+    ".cotal/agents/shell.md": personaText("agent: terminal", "command: [cat]", "permissions: deny"),
+  });
+  const { err } = await run(first, "spawn", "shell");
+  const detail = (await json(first, "ps")).find(({ name }) => name === "shell")?.["detail"];
+  expect(detail).toContain("permissions");
+  for (const text of [err, (await run(first, "ps")).out])
+    expect(text.split("\n")).toContain(`shell: ${String(detail)}`);
   const reason = `${"long ".repeat(50)}end`;
-  await json(first, "spawn", "coder", "--name", "brief");
-  await json(first, "despawn", "brief", "--reason", reason);
-  expect((await run(first, "ps", "--all")).out.split("\n")).toContain(`brief: ended by cli: ${reason}`);
-  const [paused] = await json(first, "agent", "pause", "coder");
-  expect((await run(first, "ps")).out.split("\n")).toContain(`coder: ${String(paused?.["detail"])}`);
-  await json(first, "agent", "resume", "coder");
+  await json(first, "despawn", "shell", "--reason", reason);
+  expect((await run(first, "ps", "--all")).out.split("\n")).toContain(`shell: ended by cli: ${reason}`);
 });
 
 test("a second up names the keys and options that the agents do not get", async () => {
