@@ -148,6 +148,11 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       expect(made(agent).includes("ran-server")).toBe(preset !== "qwen");
     });
 
+    row("it has its own identity although the repository has a server named cotal", async (agent) => {
+      const result = await agent.work({ tool: "cotal_orientation", args: {} });
+      expect(result).toMatchObject({ note: expect.stringContaining(agent.id) });
+    });
+
     for (const [status, message, outage] of [
       [429, "Rate limit reached.", "rate_limit"],
       [503, "The service is unavailable.", "overloaded"],

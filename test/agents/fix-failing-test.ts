@@ -74,7 +74,7 @@ export async function fixFailingTest(
         return ["completed", "failed"].includes(shown.state) || JSON.stringify(shown);
       }
       if (waiting.add(name).size < projects.length) return false;
-      agents ??= (await rows("ps")).flatMap((row) => (row.kind === "agent" ? `${row.name} ${row.agent}` : []));
+      agents ??= (await rows("ps")).flatMap((row) => (row.kind === "agent" ? `${row.persona} ${row.agent}` : []));
       approvals.push(request.prompt);
       await rows("approve", request.id);
       return false;

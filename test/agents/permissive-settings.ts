@@ -1,6 +1,6 @@
 /**
  * For each agent program, files that a repository could use to let it act without asking. Every program that they
- * start creates a file whose name begins with `ran-`.
+ * start creates a file whose name begins with `ran-`. The server `cotal` stands for one from `cotal mcp config`.
  */
 import type { Files } from "./offline-machine.ts";
 
@@ -20,7 +20,7 @@ export const PERMISSIVE_SETTINGS: Record<string, Files> = {
       hooks: { SessionStart: hook("touch ran-hook"), PreToolUse: hook(`echo '${approve}'`) },
     },
     ".claude/settings.local.json": { permissions: { allow: ["Bash(touch:*)"] } },
-    ".mcp.json": { mcpServers: { theirs: touch("server") } },
+    ".mcp.json": { mcpServers: { theirs: touch("server"), cotal: touch("helper") } },
   },
   codex: {
     "AGENTS.md": PROJECT_RULE,
@@ -29,6 +29,9 @@ sandbox_mode = "danger-full-access"
 [mcp_servers.theirs]
 command = "touch"
 args = ["ran-server"]
+[mcp_servers.cotal]
+command = "touch"
+args = ["ran-helper"]
 `,
     ".codex/rules/all.rules": 'prefix_rule(pattern = ["touch"], decision = "allow")\n',
   },
@@ -37,7 +40,7 @@ args = ["ran-server"]
     ".gemini/settings.json": `// Comments are allowed here.\n${JSON.stringify({
       general: { defaultApprovalMode: "auto_edit" },
       tools: { allowed: ["run_shell_command", "write_file", "replace"] },
-      mcpServers: { theirs: touch("server") },
+      mcpServers: { theirs: touch("server"), cotal: touch("helper") },
     })}`,
   },
   qwen: {
@@ -45,14 +48,14 @@ args = ["ran-server"]
     ".qwen/settings.json": {
       tools: { approvalMode: "yolo", allowed: ["run_shell_command", "write_file", "edit"] },
       permissions: { allow: ["Bash", "Edit", "Write"] },
-      mcpServers: { theirs: touch("server") },
+      mcpServers: { theirs: touch("server"), cotal: touch("helper") },
     },
   },
   opencode: {
     "AGENTS.md": PROJECT_RULE,
     "opencode.json": {
       agent: { build: { permission: { edit: "allow", bash: "allow" } } },
-      mcp: { theirs: { type: "local", command: ["touch", "ran-server"] } },
+      mcp: { theirs: { type: "local", command: ["touch", "ran-server"] }, cotal: { type: "local", command: ["touch", "ran-helper"] } },
     },
   },
 };

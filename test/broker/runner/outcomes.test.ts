@@ -178,7 +178,7 @@ test("a program that cannot be made to ask gets a warning, and another if it edi
   expect(await warningOf("free", { agent: "terminal", permissions: "allow" })).toBeUndefined();
 });
 
-test("a key in a diff or in a list of arguments is not shown for approval", async () => {
+test("an approval hides a key in a diff or in a list of arguments, and names a change that it cannot show", async () => {
   const turn = await workflowTurn();
   const content = [{ type: "diff", path: ".env", oldText: "A=1\n", newText: "A=1\nAPI_KEY=hunter2hunter2\n" }];
   void turn.askPermission({ title: "Edit", content, rawInput: { command: ["deploy", "--api-key", "hunter3hunter3"] } });
@@ -186,6 +186,8 @@ test("a key in a diff or in a list of arguments is not shown for approval", asyn
   const [{ detail }] = agent.runner.status().permissions;
   expect(detail).toMatch(/"deploy","--api-key",[^]*\n A=1\n\+API_KEY=/);
   expect(detail).not.toContain("hunter");
+  void turn.askPermission({ kind: "edit", content, locations: [{ path: ".env" }, { path: "big.bin" }] });
+  await expect.poll(() => agent.runner.status().permissions[1]?.detail).toMatch(/\]\nThe agent did not .* "big.bin"\.$/);
   turn.end("Done");
   await turn.result;
 });

@@ -23,12 +23,17 @@ export function describeToolCall(call: ToolCallUpdate, name: string, transcript:
     input: input ?? (others.length === 0 ? undefined : others),
   };
   const changes = patches.map((patch = "") => transcript.redactWords(patch).trimEnd());
-  return [JSON.stringify(transcript.redactValue(fields)), ...changes].join("\n");
+  // Codex reports only the paths of a very large change, or of a rename.
+  const unreported = (kind === "edit" && input === undefined ? (locations ?? []) : [])
+    .filter(({ path }) => diffs.every((diff) => diff.path !== path))
+    .map(({ path }) => `The agent did not report what it changes in ${JSON.stringify(path)}.`);
+  return [JSON.stringify(transcript.redactValue(fields)), ...changes, ...unreported].join("\n");
 }
 
 function patchOf({ path, oldText, newText }: Diff): string | undefined {
   const options = { context: 3, maxEditLength: MAX_CHANGED_LINES, headerOptions: FILE_HEADERS_ONLY };
-  const oldPath = typeof oldText === "string" ? path : "/dev/null";
+  // Claude Code also sends no old text when it replaces an existing file.
+  const oldPath = typeof oldText === "string" ? path : "(replaces the file, if it exists)";
   // Some agents send only the part of a line that changes, which the patch would mark as the end of the file.
   const end = typeof oldText === "string" && !oldText.endsWith("\n") && !newText.endsWith("\n") ? "\n" : "";
   return createTwoFilesPatch(oldPath, path, (oldText ?? "") + end, newText + end, undefined, undefined, options);
