@@ -63,7 +63,7 @@ const CHANGED = "code-reviewer: {agent: scripted, instructions: Changed.}";
 
 describe("with a local manager", () => {
   test("a variable that only the manager has is enough, and the persona's name reaches the agent", async () => {
-    const team = "code-reviewer: {agent: scripted, env: MANAGER_ONLY}";
+    const team = "code-reviewer: {agent: scripted, env: MANAGER_ONLY, subscribe: general, allowPublish: general}";
     expect(await teamUp(team, space.plane.state)).toMatchObject({ code: 0, err: "" });
     expect(await space.plane.run("dm", "code-reviewer", "hello")).toMatchObject({ code: 0 });
     await space.untilReceived("hello");
@@ -71,6 +71,10 @@ describe("with a local manager", () => {
     expect(await space.agents.turn({ agent: { name: "code-reviewer" }, prompt: "Go." })).toMatchObject({
       status: "done",
     });
+    await space.session.join("general");
+    await space.session.send("general", "@code-reviewer look");
+    const posts = async () => (await space.session.history("general")).map(({ from }) => from.name);
+    await expect.poll(posts, POLL).toContain("code_reviewer");
     await space.plane.json("actor", "grant", `${space.session.me.principal.owner}.taken`);
   });
 
@@ -118,6 +122,7 @@ test("with a manager elsewhere, a refused team keeps its agents and stored perso
   await expectRefusal(`${CHANGED}, b: {agent: claude}`, state, "claude-agent-acp was not found");
   await expectRefusal(`${CHANGED}, b: {agent: scripted, permissions: allow}`, state, "b.md: only a persona file");
   await expectRefusal(`${CHANGED}, helper: {agent: scripted}`, state, "helper is a persona file");
+  await expectRefusal(`${CHANGED}, b: {agent: scripted, cwd: nowhere}`, state, "not a directory in the manager's");
   expect(await teamUp("", state)).toMatchObject({ code: 0 });
 });
 
@@ -153,4 +158,12 @@ describe("doctor", () => {
       expect(code).toBe(5);
     }
   });
+});
+
+test("of several managers, one that has the program is enough", async () => {
+  space.startManager("second", { PATH: shellBin });
+  await expect.poll(async () => (await space.agents.managers()).managers.length, POLL).toBe(2);
+  const state = join(folder, "state");
+  expect(await teamUp("a: {agent: claude}, b: {agent: codex}", state, "--dry-run")).toMatchObject({ code: 0 });
+  await expectRefusal("a: {agent: qwen}", state, "qwen was not found");
 });

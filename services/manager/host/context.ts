@@ -72,6 +72,6 @@ export function hostContext(
     transcripts: openStaging(join(data, "transcripts")),
     users,
     worktrees: openWorktrees(gitFor({ users })),
-    catalog: createCatalog([join(data, "personas"), personas], rest.state),
+    catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };
 }

@@ -3,7 +3,7 @@
  * are read at each use.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { isAbsolute, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/persona-file.ts";
 import type { Persona } from "../../../shared/agents/persona.ts";
 import { toPersonaName } from "../../../shared/agents/subagent-fields.ts";
@@ -27,7 +27,7 @@ export type Catalog = {
 type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; readonly read: () => string };
 
 /** The manager's settings that decide whether a persona can start. */
-export type CatalogHost = { readonly workspace?: string; readonly homes?: string | undefined };
+export type CatalogHost = { readonly workspace: string; readonly homes?: string | undefined };
 
 /** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
 export const CANDIDATE_PREFIX = "_candidate_";
@@ -37,7 +37,7 @@ const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 export function createCatalog(
   directories: readonly string[],
   state: Pick<HostState, "personas">,
-  host: CatalogHost = {},
+  host: CatalogHost,
 ): Catalog {
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
@@ -106,19 +106,6 @@ function describe(entry: Entry, owner: string, withInstructions: boolean, host?:
 }
 
 function check(persona: Persona, source: Entry["source"], { workspace, homes }: CatalogHost): LaunchCheck {
-  const { cwd = ".", command: [program = ""] = [] } = persona;
-  const launchHost = { env: process.env, hasOwnHome: homes !== undefined };
-  if (workspace !== undefined) {
-    return checkPersona(
-      persona,
-      () => (source === "file" ? resolve : directoryInWorkspace)(workspace, cwd),
-      launchHost,
-    );
-  }
-  const isKnown = source === "file" && isAbsolute(cwd);
-  if (isKnown || (cwd === "." && (isAbsolute(program) || !program.includes("/")))) {
-    return checkPersona(persona, () => resolve(cwd), launchHost);
-  }
-  const message = "not checked, because it has a path relative to the workspace";
-  return { agent: persona.agent ?? "", findings: [{ level: "note", about: "launch", message, next: "spawn it" }] };
+  const findCwd = (): string => (source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
+  return checkPersona(persona, findCwd, { env: process.env, hasOwnHome: homes !== undefined });
 }

@@ -151,7 +151,13 @@ export async function despawnChildren(
 async function listPersonas(context: RoutingContext, caller: Caller, name?: string): Promise<shape.PersonasAnswer> {
   const gathered = await context.fleet.gather("personas", { owner: caller.principal.owner, name }, caller.principal);
   const all = gathered.answers.flatMap(({ result }) => result);
-  const distinct = new Map(all.map((persona) => [`${persona.name} ${persona.source} ${persona.version}`, persona]));
+  const distinct = new Map<string, shape.PersonaInfo>();
+  for (const persona of all) {
+    const key = `${persona.name} ${persona.source} ${persona.version}`;
+    // Managers that have the same persona may have different programs.
+    const checks = [...(distinct.get(key)?.checks ?? []), ...(persona.checks ?? [])];
+    distinct.set(key, checks.length === 0 ? persona : { ...persona, checks });
+  }
   const personas = [...distinct.values()].toSorted((a, b) => a.name.localeCompare(b.name));
   return { personas, unreachable: unreachable(context, gathered) };
 }

@@ -20,7 +20,7 @@ function directoryFor(letter: string): string {
 test.each(["a", "b", "c"])("other owners' files do not hide the persona of owner %s", async (letter) => {
   const personas = [{ name: "coder", text: "---\ndescription: c\n---\nHelp.\n" }];
   const state = { personas: () => ({ read: async () => ({ personas }) }) } as unknown as SharedState;
-  const catalog = createCatalog(["a", "b"].map(directoryFor), state);
+  const catalog = createCatalog(["a", "b"].map(directoryFor), state, { workspace: tmpdir() });
   expect((await catalog.load(ownerOf(letter), "coder")).persona.description).toBe(letter);
   expect(await catalog.list(ownerOf(letter))).toMatchObject([{ description: letter }]);
 });

@@ -12,6 +12,7 @@ import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
 import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { concreteChannel } from "../../../../shared/protocol/base/channels.ts";
 import { dotForm } from "../../../../shared/protocol/base/principals.ts";
+import { namesPeer } from "../../../../shared/protocol/base/agent-names.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import { type Input, type Request, pushBounded } from "../turns/store.ts";
 import type { Turn, TurnContext } from "../turns/turn.ts";
@@ -74,8 +75,7 @@ function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
       if (turn?.request?.channel !== concreteChannel(channel)) return sendQuestion(host, send, options);
       const { name } = turn.request;
       const mentions = options.mentions ?? (typeof content === "string" ? extractMentions(content) : []);
-      const asksAnother =
-        options.replyTo !== turn.request.id && mentions.some((other) => other.toLowerCase() !== name.toLowerCase());
+      const asksAnother = options.replyTo !== turn.request.id && mentions.some((other) => !namesPeer(other, name));
       return asksAnother ? sendQuestion(host, send, options) : sendAnswer(turn, turn.request, content, send, options);
     },
   };

@@ -7,6 +7,7 @@ import type { Session } from "../../../../shared/client/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import { MAX_NAME_LENGTH } from "../../../../shared/protocol/base/grammar.ts";
 import { AUTOMATIC_PART, type Part, text } from "../../../../shared/protocol/chat/parts.ts";
+import { isMentioned } from "../../../../shared/protocol/base/agent-names.ts";
 import { fitAnswer } from "../long-text.ts";
 import type { Delegation, Request } from "./store.ts";
 
@@ -18,7 +19,7 @@ const MAX_ID_LENGTH = 256;
 const isPerson = ({ from }: InboxItem): boolean => from.id.endsWith(".cli");
 
 export function isAddressed(item: InboxItem, name: string): boolean {
-  return item.kind !== "chat" || item.mentions.includes(name.toLowerCase());
+  return item.kind !== "chat" || isMentioned(item.mentions, name);
 }
 
 /** Returns the message as a request, or undefined if its sender expects no answer. */
