@@ -168,8 +168,8 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
 
     for (const stop of ["refusal", "length"] as const) {
       row(`a turn that the model stops early (${stop}) is blocked`, async (agent) => {
-        // Gemini CLI reports no sign of the stop if the model has written any text.
-        const result = await agent.work({ say: preset === "gemini" ? "" : "I was about to", stop });
+        // The other programs report no sign of the stop if the model has written any text.
+        const result = await agent.work({ say: ["claude", "codex"].includes(preset) ? "I was about to" : "", stop });
         expect(result).toMatchObject({ status: "blocked", note: expect.stringContaining("stopped early") });
       });
     }

@@ -48,6 +48,7 @@ export const qwen: Preset = {
   driver: "acp",
   passes: ["model"],
   asks: { mode: "default" },
+  hidesEarlyStops: true,
   configure: (context) => {
     const { persona, env, write } = context;
     const isAsking = mustAsk(persona);

@@ -11,6 +11,7 @@ export const opencode: Preset = {
   driver: "acp",
   passes: ["model", "instructions"],
   asks: {},
+  hidesEarlyStops: true,
   configure: ({ persona, instructions, cwd, env, write }) => {
     const isAsking = mustAsk(persona);
     const own = parseOwn<{ model?: string; instructions?: string[] }>(env["OPENCODE_CONFIG_CONTENT"] ?? "");
