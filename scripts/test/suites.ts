@@ -30,7 +30,7 @@ const SLOW = [
   "test/broker/manager/{agents,remote}.test.ts",
   "test/broker/endpoint/{capabilities,own-endpoints-auth,user-services}.test.ts",
   "test/broker/provisioner/{hostile,space}.test.ts",
-  "test/broker/runner/agent-tools.test.ts",
+  "test/broker/runner/{agent-tools,terminal}.test.ts",
   "test/broker/safety/{attacks,forged-copies}.test.ts",
   "test/broker/serve/abandoned-slots.test.ts",
   "test/broker/service/without-keys.test.ts",
