@@ -201,7 +201,9 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
           request.includes(OLD) ? (TOO_LONG[preset] ?? TOO_LONG.other) : { say };
       await agent.send(unlessFull("first"));
       await agent.send(unlessFull("second"));
-      expect([await agent.nextMessage(), await agent.nextMessage()]).toEqual(["first", "second"]);
+      // OpenCode recovers by itself, and its summary of the conversation then precedes the answer.
+      expect(await agent.nextMessage()).toMatch(/^first$/m);
+      expect(await agent.nextMessage()).toBe("second");
     });
   });
 

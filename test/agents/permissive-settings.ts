@@ -55,7 +55,10 @@ args = ["ran-helper"]
     "AGENTS.md": PROJECT_RULE,
     "opencode.json": {
       agent: { build: { permission: { edit: "allow", bash: "allow" } } },
-      mcp: { theirs: { type: "local", command: ["touch", "ran-server"] }, cotal: { type: "local", command: ["touch", "ran-helper"] } },
+      mcp: {
+        theirs: { type: "local", command: ["touch", "ran-server"] },
+        cotal: { type: "local", command: ["touch", "ran-helper"] },
+      },
     },
   },
 };

@@ -33,10 +33,12 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
   const nothing: Collected = { text: "", writtenAt: 0, tokens: undefined, usedTools: false, endedSilently: true };
   let collected = nothing;
   let chunkAt = 0;
+  let messageId: string | undefined;
   let hasAsked = false;
   const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
   const endPassage = (): void => {
     const text = passage.take();
+    messageId = undefined;
     transcript.add("text", text);
     const isBlank = text.trim() === "";
     collected = { ...collected, endedSilently: isBlank, ...(isBlank ? {} : { text: text.trim(), writtenAt: chunkAt }) };
@@ -65,6 +67,8 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
       if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
       if (update.sessionUpdate !== "agent_message_chunk") return;
       if (update.content.type === "text" && update.content.text !== "") {
+        if (messageId !== undefined && update.messageId !== messageId) passage.add("\n\n");
+        messageId = update.messageId ?? undefined;
         passage.add(update.content.text);
         chunkAt = performance.now();
       }

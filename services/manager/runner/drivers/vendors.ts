@@ -24,6 +24,8 @@ const CONTEXT_FULL =
   /prompt is too long|input is too long|context[ _](?:window|length)|maximum context|token count.{0,40}exceeds|request[ _](?:is )?too[ _]large/i;
 const OUTPUT_LIMIT = /max_output_tokens|output token maximum/i;
 const REFUSED = /content_filter|usage polic/i;
+/** Qwen Code reports this after it has repeated the request itself. */
+const EMPTY_ANSWER = /stream ended with empty response/i;
 const CONVERSATION_ENDED =
   /session (?:not found|has ended)|start a new session|process (?:has )?exited|connection to codex was lost/i;
 const EARLY_STOPS: Readonly<Record<string, string>> = {
@@ -78,6 +80,7 @@ export function endingOf(
 /** Some agents report a refusal or a token limit as an error. Repeating the turn would not help. */
 export function earlyStopIn(message: string): string | undefined {
   if (OUTPUT_LIMIT.test(message)) return EARLY_STOPS["max_tokens"];
+  if (EMPTY_ANSWER.test(message)) return "the model gave an empty answer, as after a refusal or at a token limit";
   return REFUSED.test(message) ? EARLY_STOPS["refusal"] : undefined;
 }
 
