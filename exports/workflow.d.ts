@@ -53,8 +53,53 @@ declare namespace Cotal {
     readonly status: "resolved" | "expired";
     readonly value?: Value;
     readonly by?: string;
+    /** What the person wrote with their answer. */
+    readonly note?: string;
     readonly artifact?: string;
     readonly at: number;
+  };
+
+  type ExecResult = {
+    /** Whether the command exited with 0. */
+    readonly ok: boolean;
+    /** Null if the command was stopped. */
+    readonly exitCode: number | null;
+    readonly stdout: string;
+    readonly stderr: string;
+    /** "timeout", "output-limit", or the name of a signal. */
+    readonly stopped?: string;
+  };
+
+  /** The work in a worktree. `git diff BASE COMMIT` prints it. */
+  type Change = {
+    readonly worktree: string;
+    readonly run?: string;
+    readonly base: string;
+    readonly commit: string;
+    readonly branch: string;
+    readonly files: readonly string[];
+    /** How many more paths changed than fit in `files`. */
+    readonly moreFiles: number;
+    readonly added: number;
+    readonly removed: number;
+    /** How many commits the branch that the worktree started from has that the change lacks. */
+    readonly behind: number;
+  };
+
+  type LandResult = {
+    readonly landed: boolean;
+    readonly commit?: string;
+    readonly reason?:
+      | "conflict"
+      | "check-failed"
+      | "dirty-checkout"
+      | "no-base"
+      | "base-moved"
+      | "no-changes"
+      | "pull-request";
+    readonly detail?: string;
+    readonly conflicts?: readonly string[];
+    readonly url?: string;
   };
 }
 
@@ -74,6 +119,15 @@ declare const cotal: {
   post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
   /** Ends an agent before the run ends. */
   despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
+  /** Runs an entry of `commands` in cotal.yaml. `input` is written to its standard input as JSON. */
+  exec(
+    command: string,
+    options: Cotal.Named & { worktree?: string; args?: readonly string[]; input?: unknown; timeout?: Cotal.Duration },
+  ): Promise<Cotal.ExecResult>;
+  /** Commits what is uncommitted in a worktree, and returns its work that has not landed. */
+  diff(worktree: string, options: Cotal.Named & { message?: string }): Promise<Cotal.Change>;
+  /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
+  land(change: Cotal.Change, options: Cotal.Named & { check?: string; via?: "pr" }): Promise<Cotal.LandResult>;
 };
 
 /** Starts an agent. */
@@ -95,7 +149,13 @@ declare function ask<const S extends Cotal.Schema>(
 declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean" }>(
   name: string,
   prompt: string,
-  options?: { schema?: S; timeout?: Cotal.Duration; onExpiry?: "fail" | "proceed" | "escalate"; to?: string },
+  options?: {
+    schema?: S;
+    timeout?: Cotal.Duration;
+    onExpiry?: "fail" | "proceed" | "escalate";
+    to?: string;
+    change?: Cotal.Change;
+  },
 ): Promise<Cotal.Decision<Cotal.Answer<S>>>;
 declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
 /** Waits for an event. Returns null after the timeout. */

@@ -1,5 +1,6 @@
 /** Errors that several parts of the manager throw or recognise. */
 import { AGENT_FAILURE, type AgentFailure } from "../../shared/protocol/api/manager-shapes.ts";
+import type { WorktreeRef } from "../../shared/protocol/api/workspace-contract.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { isUnreachable } from "../../shared/service/wait.ts";
 import type { Failure } from "./runner/control/protocol.ts";
@@ -23,6 +24,13 @@ export const noAgentError = (name: string): CotalError =>
     message: `no agent is named ${name}`,
     next: "list agents with cotal ps",
   });
+
+export const noWorktreeError = ({ worktree, run }: WorktreeRef): CotalError =>
+  notExecuted(
+    ErrorCode.NotFound,
+    `no running manager has a worktree named ${worktree}${run === undefined ? "" : ` of run ${run}`}`,
+    "list them with cotal run worktree list",
+  );
 
 export const shuttingDownError = (): CotalError =>
   notExecuted(ErrorCode.Unavailable, "the manager is shutting down", "retry when it has restarted");

@@ -1,11 +1,12 @@
 /**
- * The operations that one manager performs on its own agents, for itself or for another manager. They check no
+ * The operations that one manager performs on its own agents and workspace, for itself or for another manager. They check no
  * permissions: the manager that received the client's request has done that.
  *
  * Operations that wait return after `WAIT_MS` at the latest, and are safe to repeat.
  */
 import { z } from "zod";
 import * as shape from "../../shared/protocol/api/manager-shapes.ts";
+import * as workspace from "../../shared/protocol/api/workspace-contract.ts";
 import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
 import { AttachAnswer } from "../../shared/protocol/signed/attach-contract.ts";
@@ -21,6 +22,31 @@ const Turn = Agent.extend({ turnId: text });
 
 const Found = Agent.extend({ info: shape.AgentInfo });
 export type Found = z.infer<typeof Found>;
+
+const Step = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("exec"), args: workspace.ExecArgs }),
+  z.object({ kind: z.literal("diff"), args: workspace.DiffArgs }),
+  z.object({ kind: z.literal("land"), args: workspace.LandArgs }),
+]);
+export type Step = z.infer<typeof Step>;
+/** A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. */
+const JobRequest = z.object({ owner: text, step: Step, mayCreate: z.boolean() });
+export type JobRequest = z.infer<typeof JobRequest>;
+const Job = z.object({ jobId: z.string().regex(/^[0-9a-f]{64}$/) });
+
+export const JobOutcome = z.union([
+  z.object({ state: z.literal("succeeded"), data: z.unknown() }),
+  z.object({
+    state: z.enum(["failed", "uncertain"]),
+    error: z.object({ code: z.enum(ErrorCode), message: text, next: text.optional() }),
+  }),
+]);
+export type JobOutcome = z.infer<typeof JobOutcome>;
+
+export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
+  const { worktree, run } = step.kind === "land" ? step.args.change : step.args;
+  return worktree === undefined ? undefined : { worktree, run };
+}
 
 /** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
@@ -62,6 +88,15 @@ const OPERATIONS = {
   ],
   cancelTurn: [Turn, z.null()],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],
+  /** Throws if this manager cannot perform the step. `has-run` means that it has agents of the step's run. */
+  offerJob: [JobRequest, z.enum(["has-worktree", "has-run", "able"])],
+  /** Both return `null` if the job has not ended yet. */
+  job: [JobRequest.extend(Job.shape), JobOutcome.nullable()],
+  cancelJob: [Job, JobOutcome.nullable()],
+  worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
+  removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree],
+  /** Returns whether this manager has the worktree. */
+  adoptWorktree: [workspace.AdoptArgs.extend({ owner: text }), z.boolean()],
   status: [z.null(), shape.ManagerInfo],
 } as const;
 

@@ -36,6 +36,8 @@ export type SharedState = {
   readonly heldNames: () => Promise<NameRow[]>;
   /** The row that says which manager launches the agent for a spawn goal. */
   readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
+  /** A row of the same kind that assigns a job or a worktree to a manager. */
+  readonly placement: (goal: Omit<SpawnGoal, "args">) => SharedRow<LaunchRow>;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping. */
@@ -93,6 +95,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       AuthorityRow.refine(({ endpoint }) => endpoint === EndpointName.Manager),
     ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
+    placement: (goal) => row(LaunchRow, launchKey(goal)),
     hasResult: async ({ caller: { principal, uid }, goalId }) =>
       (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),

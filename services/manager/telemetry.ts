@@ -12,6 +12,8 @@ export type Telemetry = {
   readonly outputDropped: (bytes: number) => void;
   readonly crashed: () => void;
   readonly ended: (state: FinalState) => void;
+  /** `rejected` means that a command did not succeed, or that a change did not land. */
+  readonly stepEnded: (step: "exec" | "diff" | "land", result: "ok" | "rejected" | "error") => void;
 };
 
 const ignore = (): void => undefined;
@@ -24,6 +26,7 @@ export const NO_TELEMETRY: Telemetry = {
   outputDropped: ignore,
   crashed: ignore,
   ended: ignore,
+  stepEnded: ignore,
 };
 
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
@@ -64,6 +67,11 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     help: "Terminal output that slow viewers missed.",
     labels: ["space"],
   });
+  const steps = metrics.counter({
+    name: `${prefix}workspace_steps_total`,
+    help: "Ended `exec`, `diff` and `land` steps. `rejected` is a command that did not succeed, or a change that did not land.",
+    labels: ["space", "command", "result"],
+  });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
@@ -79,6 +87,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       outputDropped: (bytes) => dropped.inc({ space }, bytes),
       crashed: () => crashes.inc({ space }),
       ended: (state) => ends.inc({ space, state }),
+      stepEnded: (command, result) => steps.inc({ space, command, result }),
     };
   };
 }

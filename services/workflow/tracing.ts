@@ -9,7 +9,7 @@ import type { RunEnd, RunRow } from "../../shared/protocol/run/rows.ts";
 import { activeTracer } from "../../shared/tracing/tracer.ts";
 
 /** The steps that an endpoint performs. */
-const REMOTE_STEPS = new Set(["call", "spawn", "turn", "ask", "despawn"]);
+const REMOTE_STEPS = new Set(["call", "spawn", "turn", "ask", "despawn", "exec", "diff", "land"]);
 
 export function beginRunSpan(parent: string | undefined): RunRow["trace"] {
   const traceparent = activeTracer()?.begin(parent);

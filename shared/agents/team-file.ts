@@ -12,6 +12,7 @@ import {
   parsePersonaFields,
 } from "./persona-file.ts";
 import { ChannelField, type Persona, defaultAgentName, listOf } from "./persona.ts";
+import { type TeamCommand, parseCommands } from "./team-commands.ts";
 import { type FieldPath, type YamlFile, omitEmpty, parseYamlFile, similarName } from "./yaml-file.ts";
 
 export type Team = {
@@ -33,16 +34,25 @@ const TeamFields = z.object({
   space: z.string().regex(SPACE_TOKEN, "use 1 to 32 letters, digits, _ and -").optional(),
   agents: Fields,
   channels: Fields.default({}),
+  commands: z.unknown().optional(),
 });
 const AgentFields = z.looseObject({ persona: z.string().optional(), instructions: z.string().optional() });
 const Members = listOf(z.string()).default([]);
 const ChannelMembers = z.object({ subscribe: Members, allowSubscribe: Members, allowPublish: Members });
 type MemberList = keyof typeof ChannelMembers.shape;
 
+const readYaml = (file: string): YamlFile =>
+  parseYamlFile(readTextFile(file, MAX_TEAM_BYTES).replaceAll(/\r\n?/g, "\n"), file);
+
+/** Reads only `commands`, so that a mistake in a persona does not stop them. */
+export const readTeamCommands = (file: string): ReadonlyMap<string, TeamCommand> => parseCommands(readYaml(file));
+
 /** Throws `bad-request` with the file, line and field. */
 export function readTeamFile(file: string): Team {
-  const yaml = parseYamlFile(readTextFile(file, MAX_TEAM_BYTES).replaceAll(/\r\n?/g, "\n"), file);
-  const { space, agents, channels } = parseKnownFields(yaml, TeamFields, yaml.fields, []);
+  const yaml = readYaml(file);
+  // A file that has commands needs no agents.
+  const fields = parseCommands(yaml).size > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
+  const { space, agents, channels } = parseKnownFields(yaml, TeamFields, fields, []);
   const names = Object.keys(agents);
   const channelsOf = parseChannels(yaml, channels, names);
   const personas = names.map((name) => {

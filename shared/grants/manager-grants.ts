@@ -3,7 +3,7 @@ import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts"
 import { submitterRows } from "./journal-profiles.ts";
 import { Account, type HolderScope, type Row, pub } from "./row.ts";
 
-const ACTIONS = ["spawn", "turn", "ask"];
+const ACTIONS = ["spawn", "turn", "ask", "exec", "diff", "land"];
 export const SPAWNER_COMMANDS: readonly string[] = [
   "ps",
   "inspect",
@@ -15,6 +15,9 @@ export const SPAWNER_COMMANDS: readonly string[] = [
   "status",
   "models",
   "resolve-cwd",
+  "worktrees",
+  "worktree-remove",
+  "worktree-adopt",
 ];
 
 const callRows = ({ space, holder }: HolderScope, commands: readonly string[], why: string): Row[] =>

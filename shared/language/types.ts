@@ -5,6 +5,7 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
+import type { Change, ChangeRef } from "../protocol/api/workspace-contract.ts";
 import type { Json } from "../protocol/base/canonical.ts";
 
 export type JsonRecord = { [key: string]: Json };
@@ -77,13 +78,14 @@ export type EffectInputs = {
   turn: { agent: string; prompt?: string; deadline?: number };
   /** One attempt. Result: the agent's answer, or null if it gave none. The engine checks it against the schema. */
   ask: { agent: string; schema: AnswerSchema; prompt?: string; deadline?: number; attempts?: number };
-  /** Result: `{ status: "resolved" | "expired", value?, by?, at, artifact? }`. Attempt 1 is the escalation to `to`. */
+  /** Result: `{ status: "resolved" | "expired", value?, by?, at, note?, artifact? }`. Attempt 1 escalates to `to`. */
   checkpoint: {
     prompt: string;
     schema?: AnswerSchema;
     timeout?: number;
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
+    change?: Change;
   };
   /** Result: null, at `dueAt`. */
   sleep: { duration: number };
@@ -107,6 +109,12 @@ export type EffectInputs = {
   post: { channel: string; text: string };
   /** Ends an agent. Result: null, once the agent has ended. */
   despawn: { agent: string };
+  /** Result: an `ExecResult`. `timeout` counts from the start of the command, and stopping it is not a failure. */
+  exec: { command: string; worktree?: string; args?: string[]; input?: Json; timeout?: number };
+  /** Result: a `Change`. */
+  diff: { worktree: string; message?: string };
+  /** Result: a `LandResult`. */
+  land: { change: ChangeRef; check?: string; via?: "pr" };
 };
 
 export type EffectKind = keyof EffectInputs;

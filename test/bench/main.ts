@@ -12,6 +12,7 @@ import { ends } from "./ends.ts";
 import { fanout } from "./fanout.ts";
 import { flood } from "./flood.ts";
 import { idle } from "./idle.ts";
+import { land } from "./land.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
 import { load } from "./load.ts";
@@ -37,6 +38,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   load,
   "load-idle": loadIdle,
   manager,
+  land,
   cli,
   workflow,
   "workflow-replay": workflowReplay,

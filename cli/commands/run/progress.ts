@@ -2,6 +2,8 @@
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
 import type { Runs } from "../../../shared/client/runs/types.ts";
 import { truncate } from "../../../shared/language/diagnostics.ts";
+import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
 import type { Run, RunStep, RunSummary } from "../../../shared/protocol/run/shapes.ts";
 import { Exit } from "../../exit.ts";
@@ -34,11 +36,17 @@ export const stepState = (out: Output, { state }: RunStep): string => out.style(
 
 export function stepDetail({ kind, result, error }: RunStep): string {
   const fields = isObject(result) ? result : {};
+  const exec = ExecResult.safeParse(result).data;
+  const change = Change.safeParse(result).data;
+  const land = LandResult.safeParse(result).data;
   const summaries: Record<string, unknown> = {
     spawn: fields["agent"],
     turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
     checkpoint: fields["value"] ?? fields["status"],
     post: "",
+    exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
+    diff: change && describeChange(change).split("\n")[0],
+    land: land && (land.landed ? `landed ${land.commit}` : `not landed: ${land.detail}`),
   };
   const detail = error?.message ?? summaries[kind] ?? result ?? "";
   return oneLine(truncate(typeof detail === "string" ? detail : JSON.stringify(detail), DETAIL_WIDTH));
@@ -49,14 +57,16 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   const { prompt, schema, ...input } = isObject(step.input) ? step.input : {};
   const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
   if (step.kind !== "checkpoint") {
-    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"];
+    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"] ?? input["command"];
     return [
       `Waiting for ${stepLabel(step).trim()}${subject === undefined ? "" : ` ${oneLine(JSON.stringify(subject))}`}${until}.`,
     ];
   }
   const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
+  const change = Change.safeParse(input["change"]).data;
   return [
     `Waiting for a person${until}: ${indented(typeof prompt === "string" ? prompt : "", 4)}`,
+    ...(change === undefined ? [] : [`    ${indented(describeChange(change), 4)}`]),
     `  next: cotal run answer ${runId} ${step.name ?? ""}${value}`,
   ];
 }

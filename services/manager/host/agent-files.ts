@@ -6,6 +6,7 @@
  * - `ended.json`: the most recently ended agents
  * - `transcripts/`: transcripts that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
+ * - `worktrees/`, `jobs/`, `processes/`: see `../workspace/`
  *
  * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.
  */
@@ -19,7 +20,7 @@ import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
-import { Worktree } from "./worktrees.ts";
+import { Worktree } from "../workspace/worktree-records.ts";
 
 const MAX_ENDED = 100;
 

@@ -77,7 +77,7 @@ export function hostAgents(context: HostContext): HostedAgents {
     },
     close: async (processes) => void (await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)))),
   };
-  context.worktrees.hasAgent = ({ path }) =>
+  context.worktrees.hasAgent = (path) =>
     hosted
       .all()
       .some(

@@ -12,8 +12,10 @@ import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
-import { type Worktrees, gitFor, openWorktrees } from "./worktrees.ts";
 import { type Staging, openStaging } from "../transfers/staging.ts";
+import type { Jobs } from "../workspace/jobs.ts";
+import { openWorkspace } from "../workspace/open.ts";
+import type { Worktrees } from "../workspace/worktrees.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
@@ -32,6 +34,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   /** Gives each agent its own Unix user. Undefined if agents run as the manager's user. */
   readonly users: AgentUsers | undefined;
   readonly worktrees: Worktrees;
+  readonly jobs: Jobs;
   readonly state: HostState;
   /** Finds personas. */
   readonly catalog: Catalog;
@@ -61,7 +64,7 @@ export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoin
 
 export function hostContext(
   settings: HostSettings,
-  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "worktrees" | "catalog">,
+  rest: Omit<HostContext, keyof HostSettings | "files" | "transcripts" | "users" | "worktrees" | "jobs" | "catalog">,
 ): HostContext {
   const { data, personas, homes } = settings;
   const users = homes === undefined ? undefined : agentUsers(resolve(homes));
@@ -71,7 +74,7 @@ export function hostContext(
     files: agentFiles(data, rest.log),
     transcripts: openStaging(join(data, "transcripts")),
     users,
-    worktrees: openWorktrees(gitFor({ users })),
+    ...openWorkspace({ ...settings, ...rest, users }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };
 }

@@ -7,6 +7,7 @@ import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
+import { workspaceOperations } from "../workspace/operations.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
@@ -22,13 +23,14 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
     ...agents.all().map((agent) => agent.info()),
   ];
+  const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
   return {
+    ...workspaceOperations(context, hasAgentOf),
     offer: async (goal) => {
       // Called only because it throws if this manager cannot run the persona.
       await planSpawn(context, goal);
       const { run } = goal.args;
-      // Whether this manager already has an agent of the same workflow run.
-      const hasRun = run !== undefined && agents.all().some(({ record }) => record.goal.args.run === run);
+      const hasRun = run !== undefined && hasAgentOf(run);
       return { freeSlots: context.capacity - agents.all().length, hasRun };
     },
     launch: (goal) => launch(agents, goal),
@@ -78,11 +80,23 @@ async function launch(agents: HostedAgents, goal: SpawnGoal): Promise<HostResult
   const agentId = agentIdOf(goal);
   const agent = agents.get(agentId);
   await agent?.until(() => agent.record.hasBeenReady || agent.isRemoved, WAIT_MS);
-  if (agent?.isRemoved === false) return agent.record.hasBeenReady ? agent.info() : "starting";
+  if (agent?.isRemoved === false) return agent.record.hasBeenReady ? describeStarted(agent) : "starting";
   const ended = agents.ended(agentId);
   if (ended?.end.code === undefined) return throwEnded(agents, agentId);
   const { code, reason, next } = ended.end;
   throw agentError("down", { code, message: reason, next: next ?? `read cotal logs ${ended.info.name}` });
+}
+
+/** Warns if the agent continues on a branch that lacks newer commits. */
+async function describeStarted(agent: Agent): Promise<AgentInfo> {
+  const { worktrees } = agent.context;
+  const record = agent.record.worktree && worktrees.records.get(agent.record.worktree.path);
+  // The agent has started, so a Git error must not fail the spawn.
+  const behind = record && (await worktrees.countBehind(record, `refs/heads/${record.branch}`).catch(() => 0));
+  const info = agent.info();
+  if (record === undefined || behind === 0) return info;
+  const warning = `the branch ${record.branch} is ${behind} ${behind === 1 ? "commit" : "commits"} behind ${record.target}`;
+  return { ...info, detail: info.detail === undefined ? warning : `${info.detail}; ${warning}` };
 }
 
 export async function readyRunner(agent: Agent): Promise<Runner> {

@@ -10,11 +10,10 @@ import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
-import { gitFor, planWorktree } from "./worktrees.ts";
 
 /** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
 export async function planSpawn(
-  { catalog, workspace, users, transcripts }: HostContext,
+  { catalog, workspace, worktrees, transcripts }: HostContext,
   goal: SpawnGoal,
 ): Promise<AgentRecord> {
   const { args } = goal;
@@ -35,7 +34,7 @@ export async function planSpawn(
     spawnedAt: Date.now(),
     persona: { ...persona, agent: preset },
     personaVersion: loaded.version,
-    ...(args.worktree === undefined ? { cwd } : await planWorktree(gitFor({ users }), cwd, args.worktree, args.run)),
+    ...(args.worktree === undefined ? { cwd } : await worktrees.plan(cwd, args.worktree, args.run)),
     ...newAgentSecret(),
     uids: [],
     launches: 0,

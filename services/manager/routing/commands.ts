@@ -15,8 +15,14 @@ import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../pers
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { spawn, turn } from "./goals.ts";
+import { workspaceHandlers } from "./workspace.ts";
 
-export function managerHandlers(context: RoutingContext): HandlerTable {
+export const managerHandlers = (context: RoutingContext): HandlerTable => ({
+  ...agentHandlers(context),
+  ...workspaceHandlers(context),
+});
+
+function agentHandlers(context: RoutingContext): HandlerTable {
   const { fleet } = context;
   return handlersOf(MANAGER_CLUSTER, {
     spawn: (args, action) => spawn(context, args, action),

@@ -37,7 +37,17 @@ export type Fleet = {
 
 const REPLY_MS = 4000;
 /** Operations in which the other manager may wait for up to `WAIT_MS` before it replies. */
-const WAITING_OPERATIONS: readonly Operation[] = ["launch", "control", "membership", "despawn", "turn", "attach"];
+const WAITING_OPERATIONS: readonly Operation[] = [
+  "launch",
+  "control",
+  "membership",
+  "despawn",
+  "turn",
+  "attach",
+  "job",
+  "cancelJob",
+  "removeWorktree",
+];
 
 export function createFleet(
   { executor, state, closing }: Pick<HostContext, "executor" | "closing"> & { readonly state: SharedState },

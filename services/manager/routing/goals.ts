@@ -29,18 +29,19 @@ import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
 import { agentIdOf, claimLaunch } from "../host/claims.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
+import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, resolveManager } from "./remotes.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
-const CANCEL_MS = 30_000;
+export const CANCEL_MS = 30_000;
 /** A remote manager that is silent for this long has probably lost its network, so the spawn fails. */
-const REMOTE_SILENCE_MS = 10_000;
+export const REMOTE_SILENCE_MS = 10_000;
 /** Leaves time to report that the agent is still starting before the goal times out without that detail. */
 const READINESS_MARGIN_MS = 250;
 
 /** Repeats `attempt` until it returns a value. Returns `undefined` once the deadline has passed. */
-async function poll<T>(
+export async function poll<T>(
   attempt: () => Promise<T | undefined>,
   deadline: number,
   signal: AbortSignal,
@@ -101,7 +102,7 @@ export async function spawn(context: RoutingContext, args: SpawnArgs, action: Ac
 
 async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<HostResult<"launch">> {
   const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
-  const manager = claimedBy ?? (await chooseManager(context, goal, acceptedAt));
+  const manager = claimedBy ?? (await placeAgent(context, goal, acceptedAt));
   const remote = manager === context.executor.instanceId ? undefined : await context.state.remote(manager);
   const result = await (remote === undefined
     ? context.fleet.call(manager, "launch", goal)
@@ -133,11 +134,27 @@ async function cancelSpawn({ state, fleet }: RoutingContext, goal: SpawnGoal, by
   return true;
 }
 
-/** Prefers the most free capacity. A run's agents with Git worktrees stay on one manager, to share its repository. */
-async function chooseManager(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<string> {
-  const { owner } = goal.caller.principal;
+/** An agent with a run's worktree goes to the manager that has the worktree. */
+async function placeAgent(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<string> {
+  const { on, run, worktree } = goal.args;
   // `on` names the manager that the caller wants. Otherwise, all eligible managers report their free capacity.
-  const only = goal.args.on && (await resolveManager(context, owner, goal.args.on));
+  const wanted = on && (await resolveManager(context, goal.caller.principal.owner, on));
+  if (run === undefined || worktree === undefined) return chooseManager(context, goal, acceptedAt, wanted);
+  const placed = placedWorktree(goal.caller, worktree);
+  const only = wanted ?? (await readPlacement(context, placed));
+  const chosen = await chooseManager(context, goal, acceptedAt, only);
+  const holder = await place(context, placed, chosen);
+  return wanted ?? holder;
+}
+
+/** Prefers the most free capacity. A run's agents with Git worktrees stay on one manager, to share its repository. */
+async function chooseManager(
+  context: RoutingContext,
+  goal: SpawnGoal,
+  acceptedAt: number,
+  only: string | undefined,
+): Promise<string> {
+  const { owner } = goal.caller.principal;
   const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   const affinity = ({ hasRun }: HostResult<"offer">): number => Number(hasRun && goal.args.worktree !== undefined);
   const [best] = answers

@@ -27,6 +27,7 @@ import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal,
 import { RecordedNotices, markConsumed, noticesFor } from "./notices.ts";
 import { channelDenied } from "./post.ts";
 import { chatPosition } from "./waits.ts";
+import { adoptWorktree } from "./workspace.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
@@ -68,6 +69,7 @@ export const spawn: Effect<"spawn"> = {
     const { persona, worktree, role } = request.input;
     const args = SpawnArgs.safeParse(spawnArgs(run, request));
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
+    await adoptWorktree(run, worktree);
     const goal = await advanceGoal(run, { ...request, endpoint }, "spawn", args.data);
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };

@@ -1,6 +1,7 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
 import { isConflict } from "../../../shared/broker/errors.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/language/types.ts";
+import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
 import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { settlementSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
@@ -28,20 +29,21 @@ export const checkpoint: Effect<"checkpoint"> = {
 
 const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
 
-function fitPrompt(prompt: string): string {
-  return prompt.length <= MAX_PROMPT_LENGTH
-    ? prompt
-    : prompt.slice(0, MAX_PROMPT_LENGTH - CUT_NOTICE.length) + CUT_NOTICE;
+/** A long question is shortened, so that the `summary` of a change always fits. */
+function fitPrompt(prompt: string, summary: string): string {
+  const maxLength = MAX_PROMPT_LENGTH - summary.length;
+  return (prompt.length <= maxLength ? prompt : prompt.slice(0, maxLength - CUT_NOTICE.length) + CUT_NOTICE) + summary;
 }
 
 function create({ host, row, admission }: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
-  const { prompt, schema, to } = request.input;
+  const { prompt, schema, to, change } = request.input;
   return host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema && jsonSchemaOf(schema),
     approval: {
-      prompt: fitPrompt(prompt).toWellFormed() || request.name,
+      prompt:
+        fitPrompt(prompt, change === undefined ? "" : `\n\n${describeChange(change)}`).toWellFormed() || request.name,
       owner: admission.caller.owner,
       // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
@@ -73,5 +75,6 @@ function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
   // The state `resumed` means approved. A denial also resolves the step, with `approved: false`.
   const verdict = { approved: state === "resumed", ...(note !== undefined && { note }) };
   const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
-  return succeeded({ status: "resolved", value, by, at, ...(artifact !== undefined && { artifact }) }, at);
+  const attached = { ...(note !== undefined && { note }), ...(artifact !== undefined && { artifact }) };
+  return succeeded({ status: "resolved", value, by, at, ...attached }, at);
 }

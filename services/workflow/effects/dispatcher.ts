@@ -20,6 +20,7 @@ import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } f
 import { notify } from "./notices.ts";
 import { post } from "./post.ts";
 import { sleep, wait } from "./waits.ts";
+import { diff, exec, land } from "./workspace.ts";
 
 const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   spawn,
@@ -34,6 +35,9 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   call,
   post,
   despawn,
+  exec,
+  diff,
+  land,
 };
 
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */

@@ -5,6 +5,7 @@ import { pause } from "../../async/wait.ts";
 import { isCode } from "../../broker/errors.ts";
 import * as shape from "../../protocol/api/manager-shapes.ts";
 import { defaultAgentName } from "../../protocol/base/agent-names.ts";
+import * as workspace from "../../protocol/api/workspace-contract.ts";
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../protocol/base/errors.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
@@ -26,7 +27,7 @@ const NEVER = new AbortController().signal;
 
 /** Returns the API for managed agents, acting as the session's actor. */
 export function agentsOf(session: Transport): Agents {
-  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, workspace.WORKSPACE_CLUSTER);
   const request: Request = async (command, args, answer) =>
     answer.parse((await session.call(EndpointName.Manager, command, args, { deadlineMs: DEADLINE_MS })).data);
   const callOnAgent = async (command: string, agent: AgentAddress, args: object = {}): Promise<shape.AgentInfo> =>
@@ -52,6 +53,15 @@ export function agentsOf(session: Transport): Agents {
       shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
     ask: async (args, options) =>
       shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
+    exec: async (args, options) =>
+      workspace.ExecResult.parse(await runAction("exec", checked(workspace.ExecArgs, args), options)),
+    diff: async (args, options) =>
+      workspace.Change.parse(await runAction("diff", checked(workspace.DiffArgs, args), options)),
+    land: async (args, options) =>
+      workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
+    worktrees: () => request("worktrees", {}, workspace.WorktreesAnswer),
+    removeWorktree: async ({ worktree, run }) =>
+      request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),
     cancel: async (goalId) => {
       await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
     },

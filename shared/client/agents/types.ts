@@ -1,10 +1,11 @@
 /** The API for managed agents. */
 import type * as shape from "../../protocol/api/manager-shapes.ts";
+import type * as workspace from "../../protocol/api/workspace-contract.ts";
 
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
 
-/** Options of `Agents.spawn`, `turn` and `ask`. */
+/** Options of `Agents.spawn`, `turn`, `ask`, `exec`, `diff` and `land`. */
 export type AgentGoalOptions = {
   /** The idempotency key. Repeating a call with the same id and arguments waits for the first call's result. */
   readonly goalId?: string;
@@ -43,7 +44,17 @@ export type Agents = {
   readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
   /** Like `turn`, but the agent must answer with the fields in `schema`. */
   readonly ask: (args: shape.AskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
-  /** Cancels a `spawn`, `turn` or `ask`. Does nothing if it has finished. */
+  /** Runs a command of `cotal.yaml`. If it is interrupted and not `repeatable`, the error's outcome is `unknown`. */
+  readonly exec: (args: workspace.ExecArgs, options?: AgentGoalOptions) => Promise<workspace.ExecResult>;
+  /** Commits what is uncommitted in a worktree, and describes all its work that has not landed. */
+  readonly diff: (args: workspace.DiffArgs, options?: AgentGoalOptions) => Promise<workspace.Change>;
+  /** Lands a result of `diff`, once, on the branch that its worktree started from. */
+  readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
+  /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */
+  readonly worktrees: () => Promise<workspace.WorktreesAnswer>;
+  /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
+  readonly removeWorktree: (worktree: workspace.WorktreeRef) => Promise<workspace.RemovedWorktree>;
+  /** Cancels a `spawn`, `turn`, `ask`, `exec`, `diff` or `land`. Does nothing if it has finished. */
   readonly cancel: (goalId: string) => Promise<void>;
   /** Lists the personas that you can spawn, or only the named one. */
   readonly personas: (name?: string) => Promise<shape.PersonasAnswer>;

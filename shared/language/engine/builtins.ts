@@ -12,7 +12,7 @@ import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import type { Branch } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
-import { runCheckpoint, runEffect, runSpawn } from "./effects.ts";
+import { runCheckpoint, runEffect, runLand, runSpawn } from "./effects.ts";
 import { seededRandom } from "./journal.ts";
 import { runFanOut, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
@@ -95,6 +95,9 @@ const COTAL_FUNCTIONS = {
   call: effect("call"),
   post: effect("post"),
   despawn: effect("despawn"),
+  exec: effect("exec"),
+  diff: effect("diff"),
+  land: step("land", runLand),
   output: builtin(([value], branch) => {
     if (branch.depth > 0) throw fault("L2032", "a branch cannot set the run's output");
     branch.walk.output = recordableJson(value, "output", branch);

@@ -42,6 +42,12 @@ export function runCheckpoint(args: Arguments, branch: Branch): Eventual<Value> 
   });
 }
 
+export function runLand(args: Arguments, branch: Branch): Eventual<Value> {
+  if (args.input["via"] !== undefined && args.input["check"] !== undefined)
+    throw fault("L3011", 'a pull request is not rebased, so `check` cannot be used with `via: "pr"`');
+  return runEffect("land", args, branch);
+}
+
 const isExpired = (result: Value): boolean => isRecord(result) && result["status"] === "expired";
 
 async function performAndRecord(step: Step): Promise<Value> {

@@ -3,6 +3,7 @@
  * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
  */
 import { z } from "zod";
+import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../protocol/api/workspace-contract.ts";
 import { isChannel } from "../../protocol/base/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../protocol/base/grammar.ts";
 import type { Code } from "../codes.ts";
@@ -85,6 +86,12 @@ const channel: Field = { schema: Channel };
 const text: Field = { schema: z.string() };
 const interval: Field = { schema: Interval };
 const anyJson: Field = { schema: z.unknown() };
+const worktree: Field = {
+  schema: z.string().regex(/^[A-Za-z0-9][\w-]{0,63}$/, "expected up to 64 letters, digits, - and _"),
+  code: "L3048",
+};
+const command: Field = { schema: ExecArgs.shape.command };
+const CHANGE_HINT = "expected the result of a diff step";
 const answerSchema: Field = {
   schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
   code: "L4022",
@@ -103,10 +110,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     { persona: { schema: Persona } },
     {
       name: optionalName,
-      worktree: {
-        schema: z.string().regex(/^[A-Za-z0-9][\w-]{0,63}$/, "expected up to 64 letters, digits, - and _"),
-        code: "L3048",
-      },
+      worktree,
       join: { schema: z.array(Channel).max(64), code: "L3048" },
       role: { schema: z.string().regex(ROLE_TOKEN, "expected up to 64 letters, digits, - and _"), code: "L3048" },
       permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
@@ -136,8 +140,9 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       timeout: interval,
       onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
       to: { schema: Label },
+      change: { schema: z.object(Change.shape, CHANGE_HINT) },
     },
-    ["prompt", "schema", "timeout", "onExpiry", "to"],
+    ["prompt", "schema", "timeout", "onExpiry", "to", "change"],
   ),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
   wait: signature({ event: { schema: Event } }, { name: optionalName, timeout: interval }, ["event", "timeout"]),
@@ -184,6 +189,17 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
   ),
   post: signature({ channel, text }, { name }, ["channel", "text"]),
   despawn: signature({ agent }, { name: optionalName }, ["agent"]),
+  exec: signature(
+    { command },
+    { name, worktree, args: { schema: ExecArgs.shape.args }, input: anyJson, timeout: interval },
+    ["command", "worktree", "args", "input"],
+  ),
+  diff: signature({ worktree }, { name, message: { schema: DiffArgs.shape.message } }, ["worktree", "message"]),
+  land: signature(
+    { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },
+    { name, check: command, via: { schema: LandArgs.shape.via } },
+    ["change", "check", "via"],
+  ),
 };
 
 /** The pure functions that describe an event or a channel. */

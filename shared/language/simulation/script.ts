@@ -66,6 +66,17 @@ export function placeholder(request: EffectRequest): Json | undefined {
       return { from: "someone", text: "text" };
     case "call":
       return {};
+    case "exec":
+      return { ok: true, exitCode: 0, stdout: "", stderr: "" };
+    case "diff": {
+      const { worktree } = request.input;
+      const commits = { base: "0".repeat(40), commit: "1".repeat(40), branch: `cotal-run/simulation/${worktree}` };
+      return { worktree, ...commits, files: ["file"], moreFiles: 0, added: 1, removed: 0, behind: 0 };
+    }
+    case "land":
+      return request.input.via === "pr"
+        ? { landed: false, reason: "pull-request", detail: "text", url: "text" }
+        : { landed: true, commit: request.input.change.commit };
     default:
       return undefined;
   }

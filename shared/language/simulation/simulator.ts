@@ -3,7 +3,16 @@ import type { Json } from "../../protocol/base/canonical.ts";
 import { isObject } from "../../protocol/base/json.ts";
 import { type Completion, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
-import type { EffectInputs, EffectOutcome, EffectRequest, Execution, Host, JournalEntry, RunResult } from "../types.ts";
+import type {
+  EffectInputs,
+  EffectOutcome,
+  EffectRequest,
+  Execution,
+  Host,
+  JournalEntry,
+  JsonRecord,
+  RunResult,
+} from "../types.ts";
 import { type Answer, type Script, placeholder } from "./script.ts";
 
 type Timed = Completion & { readonly endedAt: number };
@@ -135,6 +144,10 @@ export class Simulator implements Host {
         return { channel: request.input.channel ?? `conclave.${request.name}` };
       case "post":
         return { id: request.requestId };
+      case "exec":
+      case "diff":
+      case "land":
+        return isObject(answer) ? { ...defaultFields(request, answer), ...answer } : answer;
       case "despawn":
         this.#despawned.add(request.input.agent);
         return null;
@@ -150,9 +163,19 @@ export class Simulator implements Host {
   }
 }
 
+/** Returns the fields of a placeholder, changed to agree with the fields that the script gives. */
+function defaultFields(request: EffectRequest, { ok, exitCode, landed, reason }: JsonRecord): JsonRecord {
+  if (request.kind === "land" && landed !== true && (landed === false || reason !== undefined))
+    return { landed: false, reason: "conflict", detail: "text" };
+  const hasFailed = request.kind === "exec" && (ok === false || (exitCode !== undefined && exitCode !== 0));
+  return { ...(placeholder(request) as JsonRecord), ...(hasFailed && { ok: false, exitCode: 1 }) };
+}
+
 function timedOut({ kind, name }: EffectRequest, at: number): Completion {
   if (kind === "wait") return { status: "ok", result: null };
   if (kind === "checkpoint") return { status: "ok", result: { status: "expired", at } };
+  if (kind === "exec")
+    return { status: "ok", result: { ok: false, exitCode: null, stdout: "", stderr: "", stopped: "timeout" } };
   const message = `the step ${name} missed its deadline`;
   return kind === "call"
     ? { status: "failed", error: { code: "L4000", kind: "deadline-exceeded", message } }

@@ -35,7 +35,7 @@ const HOST_GLOBALS = new Map(
   }).flatMap(([names, replacement]) => names.split(" ").map((name) => [name, replacement] as const)),
 );
 
-const COTAL_MEMBERS = ["input", "output", "call", "post", "despawn"];
+const COTAL_MEMBERS = ["input", "output", "call", "post", "despawn", "exec", "diff", "land"];
 const MUTATING_METHODS = new Set(["push", "pop", "shift", "unshift", "splice"]);
 
 type Scope = {

@@ -14,6 +14,7 @@ import { STATE_CLUSTER } from "./state-contract.ts";
 import { WORKFLOW_CLUSTER } from "../run/contract.ts";
 import { SERVING_CLUSTER } from "../serving/contract.ts";
 import { MANAGER_CLUSTER } from "./manager-contract.ts";
+import { WORKSPACE_CLUSTER } from "./workspace-contract.ts";
 import { ANCHOR_CLUSTER } from "../signed/anchor-contract.ts";
 import { TRAIT_CLUSTER } from "../signed/trait-contract.ts";
 import { ATTACH_CLUSTER } from "../signed/attach-contract.ts";
@@ -37,7 +38,7 @@ const CLUSTERS = {
   ],
   [EndpointName.Auth]: [AUTH_CLUSTER, SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
-  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER, TRANSFER_CLUSTER],
+  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER, TRANSFER_CLUSTER, WORKSPACE_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
   [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

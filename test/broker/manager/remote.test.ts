@@ -23,6 +23,7 @@ import { agentExchange } from "../../../shared/client/auth/agent-exchange.ts";
 import type { UserCredentials } from "../../../shared/client/auth/identity.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import { runsOf } from "../../../shared/client/runs/index.ts";
 import { createLog } from "../../../shared/daemon/log.ts";
 import { notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
@@ -40,6 +41,7 @@ import {
   expectRevocationDisconnects,
   expectWorkflowTurn,
 } from "../../support/remote-manager.ts";
+import { createRepository, git } from "../../support/repository.ts";
 import { startLink } from "../../support/tcp-link.ts";
 
 const DENIED = { code: "permission-denied" };
@@ -119,6 +121,21 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
   expect(readdirSync(planePaths(space.plane.state).managed("main"))).not.toContain("agents");
+});
+
+test("a workflow runs a command and lands its change on its owner's remote manager", async () => {
+  const workspace = join(space.root, "laptop");
+  createRepository(workspace, { "cotal.yaml": "commands:\n  touch: [touch]\n" });
+  const runs = runsOf(laptop.session);
+  const { runId } = await runs.start({
+    source: `await cotal.exec("touch", { name: "touch", worktree: "fix", args: ["new.txt"] });
+      cotal.output(await cotal.land(await cotal.diff("fix", { name: "change" }), { name: "land" }));`,
+  });
+  const { output } = await runs.result(runId);
+  expect(output).toEqual({ landed: true, commit: git(workspace, "rev-parse", "main") });
+  expect(existsSync(join(workspace, "new.txt"))).toBe(true);
+  const byAnotherOwner = space.agents.exec({ command: "touch", args: ["other.txt"], on: laptop.instanceId });
+  await expect(byAnotherOwner).rejects.toMatchObject(NOT_FOUND);
 });
 
 test.each([

@@ -1,12 +1,30 @@
 /** Workflow steps that use the manager's workspace, on a real space with a real repository. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { agentsOf } from "../../../shared/client/agents/index.ts";
+import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { type Runs, runsOf } from "../../../shared/client/runs/index.ts";
+import { identify, isAlive } from "../../../shared/daemon/process-identity.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/managed-space.ts";
-import { createRepository } from "../../support/repository.ts";
+import { present } from "../../support/named.ts";
+import { commitFiles, createRepository, git } from "../../support/repository.ts";
 import { approveWhenAsked } from "../../support/workflow-samples.ts";
 
 const POLL = { timeout: 60_000, interval: 100 };
+const COMMANDS = `commands:
+  setup: [sh, -c, "mkdir -p node_modules && touch node_modules/installed"]
+  write: [sh, -c, 'cat > "$0"']
+  test: [test, -f, node_modules/installed]
+  hang: [sh, -c, 'echo $$ > "$0"; exec sleep 1000']
+`;
+/** Writes the file that the input names, and lands it if a person agrees. */
+const CHANGE = `
+  const coder = await spawn("helper", { worktree: "fix", onFork: "adopt" });
+  await cotal.exec("write", { name: "write", worktree: "fix", args: [cotal.input], input: { by: "the run" } });
+  const change = await cotal.diff("fix", { name: "change", message: "Add " + cotal.input });
+  const { value, note } = await checkpoint("accept", "Land it?", { change });
+  cotal.output(value.approved ? await cotal.land(change, { name: "land", check: "test" }) : note);`;
 
 let space: ManagedSpace;
 let runs: Runs;
@@ -14,7 +32,7 @@ let runs: Runs;
 beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   runs = runsOf(space.session);
-  createRepository(space.workspace);
+  createRepository(space.workspace, { "cotal.yaml": COMMANDS, ".gitignore": "node_modules\n" });
 }, 120_000);
 
 afterAll(() => space.stop(), 60_000);
@@ -41,4 +59,95 @@ test("a run's agents share a worktree, which stays when one of them is despawned
   expect(existsSync(agents[1]?.worktree?.path ?? "")).toBe(true);
   await approveWhenAsked(space, runId);
   expect(await runs.result(runId)).toMatchObject({ output: ["done", "L4002"] });
+});
+
+async function startChange(file: string): Promise<string> {
+  const { runId } = await runs.start({ source: CHANGE, input: file });
+  await untilAsked(runId);
+  return runId;
+}
+
+const worktreesOf = async (runId: string) =>
+  (await space.agents.worktrees()).worktrees.filter(({ run }) => run === runId);
+
+test("an approved change lands on a branch that has moved, and leaves no worktree", { timeout: 120_000 }, async () => {
+  const runId = await startChange("approved.json");
+  const [worktree] = await worktreesOf(runId);
+  expect(worktree).toMatchObject({ worktree: "fix", target: "main", inUse: true });
+  expect((await space.plane.run("run", "show", runId)).out).toMatch(
+    /1 file changed, \+1 -0.*\n +approved\.json\n +Read it with: git diff/,
+  );
+  const moved = commitFiles(space.workspace, { "other.txt": "other" });
+  await approveWhenAsked(space, runId);
+  const { output } = await runs.result(runId);
+  expect(output).toEqual({ landed: true, commit: git(space.workspace, "rev-parse", "main") });
+  expect(git(space.workspace, "log", "--format=%s", `${moved}..main`)).toBe("Add approved.json");
+  expect(readFileSync(join(space.workspace, "approved.json"), "utf8")).toBe('{"by":"the run"}\n');
+  await expect.poll(() => worktreesOf(runId), POLL).toEqual([]);
+  expect([existsSync(worktree?.path ?? "."), git(space.workspace, "branch", "--list", `*${runId}*`)]).toEqual([
+    false,
+    "",
+  ]);
+  expect(await space.metrics("manager")).toMatch(/workspace_steps_total\{.*command="land",result="ok".*\} 1/);
+});
+
+test("a denied change stays on its branch, where a fork continues", { timeout: 120_000 }, async () => {
+  const runId = await startChange("denied.json");
+  const approvals = approvalsOf(space.session);
+  await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
+  const [asked] = await approvals.list();
+  expect(asked?.approval?.prompt).toMatch(/^Land it\?\n\n1 file changed.*\n {2}denied\.json/);
+  await approvals.deny(present(asked), { note: "Not yet." });
+  expect(await runs.result(runId)).toMatchObject({ output: "Not yet." });
+  expect(existsSync(join(space.workspace, "denied.json"))).toBe(false);
+  const [worktree] = await worktreesOf(runId);
+  expect(git(space.workspace, "show", `${worktree?.branch}:denied.json`)).toContain("the run");
+
+  const source = CHANGE.replace(
+    "const { value",
+    'await spawn("helper", { name: "second", worktree: "fix" }); const { value',
+  );
+  const fork = await runs.fork(runId, { step: "change", source });
+  await untilAsked(fork.runId);
+  expect((await space.agents.list({ run: fork.runId })).agents).toMatchObject([{ worktree: { path: worktree?.path } }]);
+  await approveWhenAsked(space, fork.runId);
+  expect(await runs.result(fork.runId)).toMatchObject({ output: { landed: true } });
+  expect(existsSync(join(space.workspace, "denied.json"))).toBe(true);
+});
+
+test("unlanded work is listed and removed only by its owner", { timeout: 120_000 }, async () => {
+  const source = 'await cotal.exec("write", { name: "write", worktree: "kept", args: ["work.txt"] });';
+  const { runId } = await runs.start({ source });
+  await runs.result(runId);
+  const stranger = agentsOf(await space.openStranger("stranger", "spawn"));
+  const ref = { worktree: "kept", run: runId };
+  expect((await stranger.worktrees()).worktrees).toEqual([]);
+  for (const use of [stranger.diff, stranger.removeWorktree])
+    await expect(use(ref)).rejects.toMatchObject({ code: "not-found" });
+  const { commit, branch } = await space.agents.diff(ref);
+  expect(await space.plane.json("run", "worktree", "list")).toContainEqual(expect.objectContaining({ ...ref, branch }));
+  expect(await space.plane.json("run", "worktree", "remove", "kept", "--run", runId)).toMatchObject([
+    { branch, commit },
+  ]);
+  expect(await worktreesOf(runId)).toEqual([]);
+});
+
+test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
+  const pidFile = join(space.root, "pid");
+  const { runId } = await runs.start({
+    source: 'await cotal.exec("hang", { name: "hang", args: [cotal.input] });',
+    input: pidFile,
+  });
+  await expect.poll(() => existsSync(pidFile) && readFileSync(pidFile, "utf8"), POLL).toMatch(/\n$/);
+  const command = present(identify(Number(readFileSync(pidFile, "utf8"))));
+  await runs.cancel(runId);
+  await expect.poll(() => isAlive(command), POLL).toBe(false);
+});
+
+test("a spawn says that a reused branch is behind", { timeout: 120_000 }, async () => {
+  git(space.workspace, "branch", "cotal/old");
+  commitFiles(space.workspace, { "newer.txt": "newer" });
+  const agent = await space.agents.spawn({ persona: "helper", worktree: "old" });
+  expect(agent.detail).toBe("the branch cotal/old is 1 commit behind main");
+  await expect(space.agents.removeWorktree({ worktree: "old" })).rejects.toMatchObject({ code: "conflict" });
 });

@@ -24,7 +24,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   limits: "set show",
   manager: "guest list platform remove start",
   mcp: "config",
-  run: "answer cancel check fork list migrate prune resume schedule show simulate start",
+  run: "answer cancel check fork list migrate prune resume schedule show simulate start worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add show",

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { compile, describeSteps, planFork, planMigration } from "../../../shared/language/index.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { SAMPLE_PROGRAMS } from "../../support/workflow-programs.ts";
+import { SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
 
 const SPAWN = `const a = await spawn("coder");\n`;
 const RACE = `await race({ quick: () => sleep("1s"), slow: () => sleep("1h") });`;
@@ -23,7 +23,7 @@ test("a timeline has the input and line of each step, also in a losing branch", 
   ]);
 });
 
-test.each(SAMPLE_PROGRAMS)(
+test.each([...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM])(
   "F2.13 adding a last step is a valid migration at any point: $name",
   async ({ source, script }) => {
     const host = new TestHost(script);
@@ -50,6 +50,8 @@ test.each([
   ["turn(a, { name: 'x' })", "kept", "kept"],
   ["cotal.post('c', 't', { name: 'x' })", "kept", "kept"],
   ["cotal.despawn(a)", "kept", "kept"],
+  ["cotal.exec('test', { name: 'x' })", "kept", "kept"],
+  ["cotal.diff('fix', { name: 'x' })", "kept", "kept"],
   ["spawn('other')", "L5003", "overridden"],
   ["checkpoint('x', '?')", "L5004", "overridden"],
   ["notify([a], { decision: 'd', outcome: 'o' })", "L5013", "ignored"],

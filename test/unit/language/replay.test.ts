@@ -13,7 +13,7 @@ import { STEP_SIGNATURES } from "../../../shared/language/library/signatures.ts"
 import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../support/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { SAMPLE_PROGRAMS } from "../../support/workflow-programs.ts";
+import { SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
 
 /** Stops a run at each of the given journal lengths, then lets it finish, and then replays it. */
 async function expectSameAfterStops(
@@ -32,24 +32,23 @@ async function expectSameAfterStops(
   expect(host.violations).toEqual([]);
 }
 
-test.each(SAMPLE_PROGRAMS)(
-  "F2.12 a stop at every append gives the same result: $name",
-  async ({ source, script, output }) => {
-    const program = compile(source);
-    const uninterrupted = new TestHost(script);
-    expect(await uninterrupted.finish(program)).toEqual({ state: "completed", output });
-    const lengths = [...uninterrupted.journal.keys()];
-    for (const stops of [...lengths.map((length) => [length]), lengths]) {
-      const host = new TestHost(script);
-      await expectSameAfterStops(program, host, stops, output);
-      expect(host.statuses()).toEqual(uninterrupted.statuses());
-      expect(host.time).toBe(uninterrupted.time);
-    }
-  },
-);
+const PROGRAMS = [...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM];
+
+test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", async ({ source, script, output }) => {
+  const program = compile(source);
+  const uninterrupted = new TestHost(script);
+  expect(await uninterrupted.finish(program)).toEqual({ state: "completed", output });
+  const lengths = [...uninterrupted.journal.keys()];
+  for (const stops of [...lengths.map((length) => [length]), lengths]) {
+    const host = new TestHost(script);
+    await expectSameAfterStops(program, host, stops, output);
+    expect(host.statuses()).toEqual(uninterrupted.statuses());
+    expect(host.time).toBe(uninterrupted.time);
+  }
+});
 
 test("the sample programs use every effect and scope", () => {
-  const sources = SAMPLE_PROGRAMS.map(({ source }) => source).join();
+  const sources = PROGRAMS.map(({ source }) => source).join();
   expect(Object.keys(STEP_SIGNATURES).filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
 });
 

@@ -1,0 +1,34 @@
+/**
+ * Assigns a job, or a run's worktree, to one manager for good. The assignment is a launch row (`goaleff`) that is
+ * already `settled`, so that no agent can be started for it.
+ */
+import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { RoutingContext } from "./access.ts";
+
+export type Placed = Omit<SpawnGoal, "args">;
+
+/** A worktree is stored like a goal of its run. No real goal has this id, since a run's goal ids are shorter. */
+export const placedWorktree = ({ principal, uid }: Caller, name: string): Placed => ({
+  caller: { principal, uid },
+  goalId: digestHex(digestOf(name)),
+  gen: 1,
+});
+
+export async function readPlacement({ state }: RoutingContext, placed: Placed): Promise<string | undefined> {
+  return (await state.placement(placed).read())?.executor.instanceId;
+}
+
+/** Returns the manager that was assigned first. */
+export async function place({ state }: RoutingContext, placed: Placed, instanceId: string): Promise<string> {
+  const executor = { instanceId, processEpoch: 0 };
+  const row = await state
+    .placement(placed)
+    .update((current) =>
+      current === undefined
+        ? { v: 1, phase: "settled", executor, attemptId: placed.goalId, ts: Date.now() }
+        : undefined,
+    );
+  return row?.executor.instanceId ?? instanceId;
+}

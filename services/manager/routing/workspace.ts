@@ -1,0 +1,162 @@
+/**
+ * The commands that use a workspace. Like the handlers in `goals.ts`, those of `exec`, `diff` and `land` keep no state:
+ * they assign the goal to a manager as a job, and ask that manager until the job has an outcome.
+ *
+ * Invariants
+ * 1. A goal is assigned to one manager, and so is each worktree of a run.
+ * 2. A managed agent, or a run that one started, cannot land changes, remove worktrees or use those of other runs.
+ */
+import { isCode } from "../../../shared/broker/errors.ts";
+import {
+  type AdoptArgs,
+  Change,
+  ExecResult,
+  LandResult,
+  WORKSPACE_CLUSTER,
+} from "../../../shared/protocol/api/workspace-contract.ts";
+import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
+import { isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { agentError, isTransient, noWorktreeError } from "../errors.ts";
+import { type HostResult, type JobOutcome, type JobRequest, type Step, worktreeOf } from "../host-api.ts";
+import { isNoExecution, refuseExecution } from "../no-execution.ts";
+import { type RoutingContext, actsForAgent } from "./access.ts";
+import type { Gathered } from "./fleet.ts";
+import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "./goals.ts";
+import { type Placed, place, placedWorktree, readPlacement } from "./placement.ts";
+import { resolveManager } from "./remotes.ts";
+
+const PREFERENCE: readonly HostResult<"offerJob">[] = ["has-worktree", "has-run", "able"];
+
+export function workspaceHandlers(context: RoutingContext): HandlerTable {
+  const { fleet } = context;
+  return handlersOf(WORKSPACE_CLUSTER, {
+    exec: async (args, action) => ExecResult.parse(await perform(context, { kind: "exec", args }, action)),
+    diff: async (args, action) => Change.parse(await perform(context, { kind: "diff", args }, action)),
+    land: async (args, action) => LandResult.parse(await perform(context, { kind: "land", args }, action)),
+    worktrees: async (_args, { caller: { principal } }) => {
+      const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner }, principal);
+      const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);
+      return { worktrees, unreachable: relevant(failures).map(({ manager }) => manager) };
+    },
+    "worktree-remove": async (ref, { caller }) => {
+      await assertNotAgent(context, caller, "remove a worktree");
+      const { owner } = caller.principal;
+      const { answers, failures } = await fleet.gather("worktrees", { owner }, { owner });
+      const holders = answers.filter(({ result }) =>
+        result.some((each) => each.worktree === ref.worktree && each.run === ref.run),
+      );
+      const [holder] = holders;
+      if (holder === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(ref);
+      if (holders.length === 1) return fleet.call(holder.manager, "removeWorktree", { ...ref, owner });
+      const message = `${holders.length} managers have a worktree named ${ref.worktree}`;
+      throw notExecuted(ErrorCode.FailedPrecondition, message, "stop the managers whose worktree you want to keep");
+    },
+    "worktree-adopt": (ref, { caller }) => adopt(context, caller, ref),
+  });
+}
+
+/** Leaves out the managers that have no workspace, or are too old to know these operations. */
+const relevant = (failures: Gathered<unknown>["failures"]): Gathered<unknown>["failures"] =>
+  failures.filter(({ error }) => !isNoExecution(error) && error.code !== ErrorCode.Unimplemented);
+
+async function assertNotAgent(context: RoutingContext, caller: Caller, what: string): Promise<void> {
+  if (!(await actsForAgent(context, caller))) return;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `a managed agent, or a run that one started, cannot ${what}`,
+    "ask its owner",
+  );
+}
+
+async function adopt(context: RoutingContext, caller: Caller, ref: AdoptArgs): Promise<Record<string, never>> {
+  const { owner, actor } = caller.principal;
+  if (runActor(ref.fork) !== actor)
+    throw notExecuted(ErrorCode.PermissionDenied, "only a workflow run can adopt a worktree, and only for itself");
+  await assertNotAgent(context, caller, "use the worktree of another run");
+  const placed = placedWorktree(caller, ref.worktree);
+  if ((await readPlacement(context, placed)) !== undefined) return {};
+  const { answers, failures } = await context.fleet.gather("adoptWorktree", { ...ref, owner }, { owner });
+  const holder = answers.find(({ result }) => result);
+  if (holder === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(ref);
+  await place(context, placed, holder.manager);
+  return {};
+}
+
+async function perform(context: RoutingContext, step: Step, action: ActionContext): Promise<unknown> {
+  const { caller, goalId, seq, signal } = action;
+  const { principal, uid } = caller;
+  const run = worktreeOf(step)?.run;
+  const isOwnRun = run !== undefined && runActor(run) === principal.actor;
+  const request: JobRequest = {
+    owner: principal.owner,
+    step,
+    mayCreate: step.kind !== "land" && (run === undefined || isOwnRun),
+  };
+  const goal: Placed = { caller: { principal, uid }, goalId, gen: seq };
+  const jobId = digestHex(canonicalDigest([uid, goalId, seq]));
+  const assign = async (): Promise<string> => {
+    if (step.kind === "land") await assertNotAgent(context, caller, "land a change");
+    else if (!request.mayCreate) await assertNotAgent(context, caller, "use the worktree of another run");
+    const placed = isOwnRun ? placedWorktree(caller, worktreeOf(step)?.worktree ?? "") : undefined;
+    const chosen =
+      (placed && (await readPlacement(context, placed))) ?? (await chooseManager(context, request, action));
+    return place(context, goal, placed === undefined ? chosen : await place(context, placed, chosen));
+  };
+  const attempt = async (): Promise<JobOutcome | undefined> => {
+    const manager = (await readPlacement(context, goal)) ?? (await assign());
+    await assertNotRemoved(context, manager);
+    signal.throwIfAborted();
+    return (await context.fleet.call(manager, "job", { ...request, jobId })) ?? undefined;
+  };
+  const cancel = async (): Promise<JobOutcome | "unassigned" | undefined> => {
+    const manager = await readPlacement(context, goal);
+    if (manager === undefined) return "unassigned";
+    return (await context.fleet.call(manager, "cancelJob", { jobId })) ?? undefined;
+  };
+  const outcome = await action.waitFor(poll(attempt, Infinity, signal)).catch(async (thrown: unknown) => {
+    // An abort with `unavailable` means that another manager continues the goal, so the job must keep running.
+    if (!signal.aborted || isCode(signal.reason, ErrorCode.Unavailable)) throw thrown;
+    const ended = await poll(cancel, Date.now() + CANCEL_MS, context.closing);
+    // The job may have finished before the cancellation reached it.
+    if (typeof ended === "object") return ended;
+    throw ended === undefined ? new UncertainOutcome("the step's manager did not confirm its cancellation") : thrown;
+  });
+  if (outcome?.state === "succeeded") return outcome.data;
+  const { code = ErrorCode.Internal, message = "the step has no outcome", next } = outcome?.error ?? {};
+  const advice = next === undefined ? {} : { next };
+  throw outcome?.state === "uncertain" ? new UncertainOutcome(message, advice) : new CotalError(code, message, advice);
+}
+
+/** A step waits for a manager that is down, but a remote manager that has been removed never returns. */
+async function assertNotRemoved({ state, executor }: RoutingContext, manager: string): Promise<void> {
+  const remote = manager === executor.instanceId ? undefined : await state.remote(manager);
+  if (remote === undefined || isInForce(remote, Date.now())) return;
+  throw new UncertainOutcome(`the manager ${remote.name} was removed before it reported the outcome of this step`);
+}
+
+async function chooseManager(
+  context: RoutingContext,
+  request: JobRequest,
+  { acceptedAt }: ActionContext,
+): Promise<string> {
+  const { owner, step } = request;
+  const on = step.kind === "exec" ? step.args.on : undefined;
+  const only = on && (await resolveManager(context, owner, on));
+  const { answers, failures } = await context.fleet.gather("offerJob", request, { owner, only });
+  const [best] = answers.toSorted((a, b) => PREFERENCE.indexOf(a.result) - PREFERENCE.indexOf(b.result));
+  if (best?.result === "has-worktree") return best.manager;
+  const errors = relevant(failures).map(({ error }) => error);
+  const silent = errors.find(isTransient);
+  // A manager that timed out may only be slow, so throw its transient error to make `poll` ask again.
+  if (silent?.outcome === Outcome.Unknown && Date.now() < acceptedAt + REMOTE_SILENCE_MS) throw silent;
+  if (best !== undefined) return best.manager;
+  const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
+  if (specific !== undefined || silent === undefined) throw specific ?? errors[0] ?? refuseExecution();
+  const message = `no reachable manager can perform this step, and ${silent.message}`;
+  throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal doctor" });
+}

@@ -1,0 +1,83 @@
+/** Finds and runs the `commands` of `cotal.yaml`. The file is read at each use, and never from a worktree. */
+import { existsSync } from "node:fs";
+import pLimit from "p-limit";
+import type { TeamCommand } from "../../../shared/agents/team-commands.ts";
+import { readTeamCommands } from "../../../shared/agents/team-file.ts";
+import type { ExecResult } from "../../../shared/protocol/api/workspace-contract.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { workspaceEnvironment } from "./environment.ts";
+import { endOf } from "./output.ts";
+import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
+
+const DEFAULT_TIMEOUT_MS = 1_800_000;
+/** Further commands wait, and their timeouts begin when they start. */
+const CONCURRENCY = 16;
+const KEPT_BYTES = 64 * 1024;
+/** Both streams must fit in the result of a goal. */
+const KEPT_JSON_BYTES = 100 * 1024;
+
+export type CommandOptions = Pick<ProcessRequest, "input" | "signal" | "beforeStart"> & {
+  readonly args?: readonly string[] | undefined;
+  readonly timeoutMs?: number | undefined;
+};
+
+export type Commands = {
+  readonly find: (name: string) => TeamCommand | undefined;
+  /** Throws `not-found`. */
+  readonly require: (name: string) => TeamCommand;
+  readonly run: (command: TeamCommand, cwd: string, options?: CommandOptions) => Promise<ExecResult>;
+};
+
+/** If several of the `files` have a command of the same name, the first one wins. */
+export function createCommands(files: readonly string[], runProcess: RunProcess): Commands {
+  const limit = pLimit(CONCURRENCY);
+  const read = (): [string, TeamCommand][] => files.filter(existsSync).flatMap((file) => [...readTeamCommands(file)]);
+  const find: Commands["find"] = (name) => read().find(([known]) => known === name)?.[1];
+  return {
+    find,
+    require: (name) => {
+      const command = find(name);
+      if (command !== undefined) return command;
+      const known = read().map(([each]) => each);
+      const next = `add it under commands in ${files.at(-1)}${known.length > 0 ? `, or use ${known.join(", ")}` : ""}`;
+      throw notExecuted(ErrorCode.NotFound, `no command is named ${name}`, next);
+    },
+    run: (command, cwd, options = {}) => limit(() => run(runProcess, command, cwd, options)),
+  };
+}
+
+async function run(
+  runProcess: RunProcess,
+  { command: [file = "", ...own], env: names = [], timeout = DEFAULT_TIMEOUT_MS }: TeamCommand,
+  cwd: string,
+  { args: more = [], timeoutMs = timeout, ...options }: CommandOptions,
+): Promise<ExecResult> {
+  const args = [...own, ...more];
+  if (args.some((arg) => arg.includes("\0"))) throw badRequest("an argument has a NUL character", "pass it as input");
+  const env = workspaceEnvironment(names);
+  const unset = names.find((name) => env[name] === undefined);
+  if (unset !== undefined) {
+    const message = `cannot run ${file}: ${unset} is not set in the manager's environment`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "set it and restart the space");
+  }
+  const request = { ...options, kind: "command", file, args, cwd, env, timeoutMs, keepBytes: KEPT_BYTES } as const;
+  const { exitCode, stopped, stdout, stderr } = await runProcess(request);
+  const causes: Record<string, string> = {
+    timeout: `after ${timeoutMs / 1000} s`,
+    "output-limit": `for printing more than ${MAX_OUTPUT_BYTES / 2 ** 20} MiB`,
+  };
+  if (stopped !== undefined) stderr.add(Buffer.from(`\n[Stopped ${causes[stopped] ?? `by ${stopped}`}]\n`));
+  return {
+    ok: exitCode === 0,
+    exitCode,
+    stdout: stdout.textForJson(KEPT_JSON_BYTES),
+    stderr: stderr.textForJson(KEPT_JSON_BYTES),
+    ...(stopped !== undefined && { stopped }),
+  };
+}
+
+/** Says how a command failed, with the end of each of its output streams. */
+export function describeFailure(name: string, { exitCode, stdout, stderr }: ExecResult, maxCharacters: number): string {
+  const output = [stdout, stderr].map((text) => endOf(text, maxCharacters / 2)).filter((text) => text !== "");
+  return [`the command ${name} ${exitCode === null ? "was stopped" : `exited with ${exitCode}`}`, ...output].join("\n");
+}

@@ -1,0 +1,126 @@
+/** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
+import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { workspaceEnvironment } from "./environment.ts";
+import { endOf } from "./output.ts";
+import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type RunProcess } from "./processes.ts";
+
+/** Where a repository's worktrees are, from its root. */
+export const WORKTREE_FOLDER = ".cotal/worktrees";
+
+const SETTINGS = ["core.fsmonitor=false", "gc.auto=0", "maintenance.auto=false", "submodule.recurse=false"];
+const IDENTITY_VARIABLES = [
+  "GIT_AUTHOR_NAME",
+  "GIT_AUTHOR_EMAIL",
+  "GIT_COMMITTER_NAME",
+  "GIT_COMMITTER_EMAIL",
+  "EMAIL",
+];
+const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
+const QUOTED_CHARACTERS = 700;
+
+export type GitOptions = {
+  /** Runs the repository's hooks. */
+  readonly hooks?: boolean;
+  readonly settings?: readonly string[];
+  /** Further variables of the manager's environment to pass on. */
+  readonly variables?: readonly string[];
+  readonly input?: string;
+  readonly signal?: AbortSignal | undefined;
+  /** Exit code 1 means "no" or "none" for this command, and is not an error. */
+  readonly isQuery?: boolean;
+  /** The advice in the error. */
+  readonly next?: string;
+};
+
+/** Git, or a program that works with it, failed. */
+export class GitError extends CotalError {
+  readonly output: string;
+
+  constructor(what: string, output: string, next = "fix the cause and repeat the step") {
+    super(ErrorCode.FailedPrecondition, `${what}: ${endOf(output, QUOTED_CHARACTERS)}`, { next });
+    this.output = output;
+  }
+}
+
+export class Git {
+  readonly #run: RunProcess;
+
+  constructor(run: RunProcess) {
+    this.#run = run;
+  }
+
+  /** Returns the output without its last line break. */
+  async run(cwd: string, args: readonly string[], options: GitOptions = {}): Promise<string> {
+    return (await this.#git(cwd, args, options)) ?? "";
+  }
+
+  /** Returns the entries of a command that has the option `-z`. */
+  async list(cwd: string, args: readonly string[], options: GitOptions = {}): Promise<string[]> {
+    return (await this.run(cwd, args, options)).split("\0").filter((entry) => entry !== "");
+  }
+
+  /** Returns `undefined` if the command exits with 1. */
+  query(cwd: string, args: readonly string[]): Promise<string | undefined> {
+    return this.#git(cwd, args, { isQuery: true });
+  }
+
+  /** Returns `undefined` if there is no such commit. */
+  commitOf(cwd: string, revision: string): Promise<string | undefined> {
+    return this.query(cwd, ["rev-parse", "--quiet", "--verify", `${revision}^{commit}`]);
+  }
+
+  async tipOf(cwd: string, branch: string | undefined): Promise<string | undefined> {
+    return branch && this.commitOf(cwd, `refs/heads/${branch}`);
+  }
+
+  /** Returns `undefined` if `HEAD` is detached. */
+  async currentBranch(cwd: string): Promise<string | undefined> {
+    return (await this.run(cwd, ["branch", "--show-current"])) || undefined;
+  }
+
+  async isAncestor(cwd: string, ancestor: string, commit: string): Promise<boolean> {
+    return (await this.query(cwd, ["merge-base", "--is-ancestor", ancestor, commit])) !== undefined;
+  }
+
+  /** Returns the settings with which Git can commit, even if the user has configured no identity. */
+  async identity(cwd: string): Promise<readonly string[]> {
+    try {
+      await Promise.all(["AUTHOR", "COMMITTER"].map((role) => this.run(cwd, ["var", `GIT_${role}_IDENT`])));
+      return [];
+    } catch (thrown) {
+      if (thrown instanceof GitError) return FALLBACK_IDENTITY;
+      throw thrown;
+    }
+  }
+
+  /** Runs another program as Git's user. Returns `undefined` if it `isQuery` and exits with 1. */
+  async program(
+    cwd: string,
+    [file = "", ...args]: readonly string[],
+    { input, signal, variables = [], isQuery, next }: GitOptions = {},
+    label = file,
+  ): Promise<string | undefined> {
+    const folderAt = cwd.lastIndexOf(`/${WORKTREE_FOLDER}/`);
+    const env = {
+      ...workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]),
+      // Some of Git's messages are parsed.
+      LANGUAGE: "en",
+      GIT_TERMINAL_PROMPT: "0",
+      // In a worktree that has lost its `.git` file, Git would otherwise work on the user's checkout.
+      ...(folderAt >= 0 && { GIT_CEILING_DIRECTORIES: `${cwd.slice(0, folderAt)}/${WORKTREE_FOLDER}` }),
+    };
+    const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: MAX_OUTPUT_BYTES };
+    const result = await this.#run({ kind: "git", file, args, cwd, env, input, signal, ...limits });
+    const { exitCode, stopped, stdout, stderr } = result;
+    if (exitCode === 0) return stdout.text().replace(/\n$/, "");
+    if (exitCode === 1 && isQuery === true) return undefined;
+    const how = stopped === undefined ? "failed" : `was stopped (${stopped})`;
+    throw new GitError(`${label} ${how} in ${cwd}`, stderr.text() || stdout.text() || `exit code ${exitCode}`, next);
+  }
+
+  #git(cwd: string, args: readonly string[], options: GitOptions): Promise<string | undefined> {
+    const { hooks = false, settings = [] } = options;
+    const all = [...SETTINGS, ...(hooks ? [] : ["core.hooksPath=/dev/null"]), ...settings];
+    return this.program(cwd, ["git", ...all.flatMap((each) => ["-c", each]), ...args], options, `git ${args[0]}`);
+  }
+}

@@ -1,0 +1,219 @@
+/**
+ * Lands a change on the branch that its worktree started from, the target.
+ *
+ * Invariants
+ * 1. Only the commits from `base` to `commit` land, whatever has happened in the worktree since.
+ * 2. The target only moves forward, in one step, to a commit that is first stored in the worktree's record. A repeated
+ *    attempt that finds this commit on the target lands nothing.
+ * 3. A rebase and its check happen in a temporary worktree.
+ */
+import { join } from "node:path";
+import { pause } from "../../../shared/async/wait.ts";
+import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import type { ChangeRef, LandArgs, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
+import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { badRequest } from "../../../shared/protocol/base/errors.ts";
+import {
+  type Checkout,
+  type Tools,
+  addCheckout,
+  commandDirectory,
+  discardCheckout,
+  prepareCheckout,
+  withWorktreeList,
+} from "./checkouts.ts";
+import { describeFailure } from "./commands.ts";
+import { fitPaths } from "./diff.ts";
+import { type Git, GitError, WORKTREE_FOLDER } from "./git.ts";
+import { openPullRequest } from "./pull-request.ts";
+import type { WorktreeRecord } from "./worktree-records.ts";
+import type { Worktrees } from "./worktrees.ts";
+
+/** How often landing starts again because something else moved the target meanwhile. */
+const MAX_ATTEMPTS = 5;
+/** An editor that refreshes its Git status locks the checkout's index for a moment. */
+const LOCK_RETRY = { attempts: 10, delayMs: 200 };
+const CHECK_OUTPUT_CHARACTERS = 16_000;
+const REBASE_SETTINGS = ["rebase.updateRefs=false", "rebase.autoSquash=false", "rerere.enabled=false"];
+
+export type LandRequest = LandArgs & {
+  readonly signal: AbortSignal;
+  /** The manager's instance id. */
+  readonly manager: string;
+  /** Whether agents have their own OS users. */
+  readonly isolatesAgents: boolean;
+};
+type Target = { readonly repository: string; readonly target: string };
+
+const oneAtATime = createKeyedTaskQueue();
+
+const notLanded = (reason: LandResult["reason"], detail: string, paths?: readonly string[]): LandResult => {
+  const conflicts = paths && fitPaths(paths);
+  const omitted = (paths?.length ?? 0) - (conflicts?.length ?? 0);
+  return {
+    landed: false,
+    reason,
+    detail: omitted > 0 ? `${detail} (${omitted} paths are not listed)` : detail,
+    conflicts,
+  };
+};
+
+export async function land(worktrees: Worktrees, record: WorktreeRecord, request: LandRequest): Promise<LandResult> {
+  const { git, commands } = worktrees.tools;
+  const { repository, target } = record;
+  const { change, check, via } = request;
+  if (check !== undefined && via === "pr")
+    throw badRequest("a pull request is not rebased, so check would never run", "omit check or via");
+  // A misspelt name must fail now, and not only when the target has moved.
+  if (check !== undefined) commands.require(check);
+  if (!(await git.isAncestor(repository, change.base, change.commit)))
+    throw badRequest("the change's base is not an ancestor of its commit", "pass the result of diff unchanged");
+  if (await hasSameFiles(git, repository, change.base, change.commit))
+    return notLanded("no-changes", "the change is empty");
+  if (target === undefined) return notLanded("no-base", "the worktree started from a detached HEAD, not from a branch");
+  if (via === "pr") return openPullRequest(git, { ...record, target }, request);
+  const result = await oneAtATime(`${repository}\0${target}`, () => landOn(worktrees, { ...record, target }, request));
+  if (result.landed) await worktrees.tryRelease(record);
+  return result;
+}
+
+async function landOn(
+  worktrees: Worktrees,
+  record: WorktreeRecord & Target,
+  request: LandRequest,
+): Promise<LandResult> {
+  const { tools, records } = worktrees;
+  const { repository, target } = record;
+  const { base, commit } = request.change;
+  const finish = (as: string): LandResult => {
+    records.save(record, { landed: { commit, as }, landing: undefined, start: commit });
+    return { landed: true, commit: as };
+  };
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    request.signal.throwIfAborted();
+    const tip = await tools.git.tipOf(repository, target);
+    if (tip === undefined) return notLanded("no-base", `the branch ${target} no longer exists`);
+    const { landing, landed } = records.get(record.path) ?? record;
+    for (const earlier of [landed, landing, { commit, as: commit }]) {
+      // Git may have collected a rebased commit that never landed.
+      const as = earlier?.commit === commit ? await tools.git.commitOf(repository, earlier.as) : undefined;
+      if (as !== undefined && (await tools.git.isAncestor(repository, as, tip))) return finish(as);
+    }
+    const as = tip === base ? commit : await rebaseAndCheck(tools, record, tip, request);
+    if (typeof as !== "string") return as;
+    request.signal.throwIfAborted();
+    records.save(record, { landing: { commit, as } });
+    const outcome = await fastForward(tools.git, record, tip, as);
+    if (outcome === "done") return finish(as);
+    if (outcome !== "moved") return outcome;
+  }
+  return notLanded("base-moved", `${target} moved during each of ${MAX_ATTEMPTS} attempts`);
+}
+
+async function hasSameFiles(git: Git, repository: string, first: string, second: string): Promise<boolean> {
+  return (await git.query(repository, ["diff-tree", "-r", "--quiet", first, second])) !== undefined;
+}
+
+/** Returns the rebased commit, or why it cannot land. */
+async function rebaseAndCheck(
+  tools: Tools,
+  { repository, target }: Target,
+  tip: string,
+  { change, check, signal, manager }: LandRequest,
+): Promise<string | LandResult> {
+  const { git, commands } = tools;
+  const name = `.land-${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
+  const checkout: Checkout = { repository, path: join(repository, WORKTREE_FOLDER, name) };
+  const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
+  // An interrupted attempt leaves the directory behind.
+  await discardCheckout(tools, checkout);
+  try {
+    await addCheckout(tools, checkout, ["--detach", await withoutMerges(git, repository, change, settings)]);
+    try {
+      await git.run(checkout.path, ["rebase", "--quiet", "--merge", "--onto", tip, change.base], { settings });
+    } catch (thrown) {
+      const paths = await git.list(checkout.path, ["diff", "-z", "--name-only", "--diff-filter=U"]);
+      if (paths.length === 0) throw thrown;
+      return notLanded("conflict", `the change conflicts with newer commits of ${target}`, paths);
+    }
+    const rebased = await git.run(checkout.path, ["rev-parse", "HEAD"]);
+    if (await hasSameFiles(git, repository, tip, rebased))
+      return notLanded("no-changes", `${target} already has these changes`);
+    if (check === undefined) return rebased;
+    await prepareCheckout(tools, checkout, signal);
+    const result = await commands.run(commands.require(check), commandDirectory(tools, checkout), { signal });
+    if (result.ok) return rebased;
+    return notLanded(
+      "check-failed",
+      `after the rebase onto ${target}, ${describeFailure(check, result, CHECK_OUTPUT_CHARACTERS)}`,
+    );
+  } finally {
+    await discardCheckout(tools, checkout);
+  }
+}
+
+/** A rebase drops merge commits, and with them how their conflicts were resolved. Such a change becomes one commit. */
+async function withoutMerges(
+  git: Git,
+  repository: string,
+  { base, commit }: ChangeRef,
+  settings: readonly string[],
+): Promise<string> {
+  const range = `${base}..${commit}`;
+  if ((await git.run(repository, ["rev-list", "--merges", "--max-count=1", range])) === "") return commit;
+  const input = await git.run(repository, ["log", "--no-show-signature", "--reverse", "--format=%B", range]);
+  return git.run(repository, ["commit-tree", "-p", base, `${commit}^{tree}`], { settings, input });
+}
+
+/** Moves the target from `from` to its descendant `to`, with the files of the checkout that has the target, if any. */
+async function fastForward(
+  git: Git,
+  { repository, target }: Target,
+  from: string,
+  to: string,
+): Promise<"done" | "moved" | LandResult> {
+  const dirty = (checkout: string, paths?: string[]): LandResult =>
+    notLanded("dirty-checkout", `landing would overwrite uncommitted work in ${checkout}`, paths);
+  for (let attempt = 1; ; attempt += 1) {
+    const checkout = await checkoutOf(git, repository, target);
+    const deleted = checkout === undefined ? [] : await deletedAndChanged(git, checkout, from, to);
+    if ((await git.tipOf(repository, target)) !== from) return "moved";
+    if (checkout !== undefined && deleted.length > 0) return dirty(checkout, deleted);
+    try {
+      // Unlike `update-ref`, `fetch` refuses a branch that is being rebased or bisected.
+      const fetch = ["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", ".", `${to}:refs/heads/${target}`];
+      const merge = ["merge", "--quiet", "--ff-only", "--no-autostash", "--no-overwrite-ignore", to];
+      // A setting such as `--squash` would leave the branch where it is.
+      const settings = ["core.quotePath=false", `branch.${target}.mergeOptions=`];
+      await (checkout === undefined
+        ? withWorktreeList(() => git.run(repository, fetch))
+        : git.run(checkout, merge, { settings }));
+    } catch (thrown) {
+      if (!(thrown instanceof GitError)) throw thrown;
+      const { output } = thrown;
+      if ((await git.tipOf(repository, target)) !== from) return "moved";
+      if (/would be (?:overwritten|removed)|would lose untracked/.test(output))
+        return dirty(checkout ?? repository, output.match(/(?<=^\t).+/gm) ?? undefined);
+      if (/not concluded|unmerged files|refusing to fetch into/.test(output))
+        return notLanded("dirty-checkout", `a merge, rebase or similar operation on ${target} is unfinished`);
+      if (!output.includes(".lock") || attempt === LOCK_RETRY.attempts) throw thrown;
+      await pause(LOCK_RETRY.delayMs, undefined);
+      continue;
+    }
+    return (await git.tipOf(repository, target)) === to ? "done" : "moved";
+  }
+}
+
+/** Returns the directory in which a branch is checked out. */
+async function checkoutOf(git: Git, repository: string, branch: string): Promise<string | undefined> {
+  const query = ["for-each-ref", "--format=%(worktreepath)", `refs/heads/${branch}`];
+  return (await withWorktreeList(() => git.run(repository, query))) || undefined;
+}
+
+/** Lists the changed files that the user has deleted. Git would restore them without asking. */
+async function deletedAndChanged(git: Git, checkout: string, from: string, to: string): Promise<string[]> {
+  const deleted = new Set(await git.list(checkout, ["ls-files", "-z", "--deleted"]));
+  if (deleted.size === 0) return [];
+  const changed = await git.list(checkout, ["diff-tree", "-r", "-z", "--name-only", "--diff-filter=d", from, to]);
+  return changed.filter((path) => deleted.has(path));
+}

@@ -1,0 +1,43 @@
+/** Opens a manager's workspace, with its worktrees, commands and jobs. */
+import { join } from "node:path";
+import { TEAM_FILE } from "../../../shared/agents/team-file.ts";
+import type { Log } from "../../../shared/daemon/log.ts";
+import type { AgentUsers } from "../host/users.ts";
+import { createCommands } from "./commands.ts";
+import { Git } from "./git.ts";
+import { type Jobs, openJobs } from "./jobs.ts";
+import { processRunner } from "./processes.ts";
+import { worktreeRecords } from "./worktree-records.ts";
+import { Worktrees } from "./worktrees.ts";
+
+export type WorkspaceSettings = {
+  readonly data: string;
+  readonly workspace: string;
+  readonly personas: string;
+  readonly users: AgentUsers | undefined;
+  readonly closing: AbortSignal;
+  readonly log: Log;
+};
+
+/**
+ * Lists the files that may declare commands. A command can ask for the manager's environment variables, so if agents
+ * are isolated from the manager, the workspace counts only if the personas are there too.
+ */
+export function commandFiles(
+  { workspace, personas }: Pick<WorkspaceSettings, "workspace" | "personas">,
+  isolatesAgents: boolean,
+): string[] {
+  const trustsWorkspace = !isolatesAgents || join(personas, "/").startsWith(join(workspace, "/"));
+  return [personas, ...(trustsWorkspace ? [workspace] : [])].map((directory) => join(directory, TEAM_FILE));
+}
+
+export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
+  const { data, workspace, users, closing, log } = settings;
+  const run = processRunner(join(data, "processes"), settings);
+  const commands = createCommands(commandFiles(settings, users !== undefined), run);
+  const records = worktreeRecords(join(data, "worktrees"), closing, log);
+  return {
+    worktrees: new Worktrees({ git: new Git(run), commands, workspace }, records, log),
+    jobs: openJobs(join(data, "jobs"), closing, log),
+  };
+}

@@ -1,0 +1,132 @@
+/** Implements the operations of `../host-api.ts` that use this manager's workspace. */
+import { existsSync } from "node:fs";
+import type {
+  ExecArgs,
+  ExecResult,
+  WorktreeInfo,
+  WorktreeRef,
+} from "../../../shared/protocol/api/workspace-contract.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
+import { noWorktreeError } from "../errors.ts";
+import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
+import type { HostContext } from "../host/context.ts";
+import { REPAIR_MS, repeat } from "../host/maintenance.ts";
+import { commandDirectory } from "./checkouts.ts";
+import { diff } from "./diff.ts";
+import type { Job } from "./jobs.ts";
+import { land } from "./land.ts";
+import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
+
+type Context = Pick<
+  HostContext,
+  "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
+>;
+type Operations = Pick<HostApi, "offerJob" | "job" | "cancelJob" | "worktrees" | "removeWorktree" | "adoptWorktree">;
+
+/** Also starts the workspace's clean-up. `hasRun` says whether this manager has agents of a workflow run. */
+export function workspaceOperations(context: Context, hasRun: (run: string) => boolean): Operations {
+  const { worktrees, jobs, executor } = context;
+  void worktrees.recover();
+  void repeat(context, REPAIR_MS, async () => jobs.removeOld());
+  return {
+    offerJob: async (request) => {
+      const { step, owner } = request;
+      const ref = worktreeOf(step);
+      if (ref !== undefined && findRecord(context, owner, ref) !== undefined) return "has-worktree";
+      // These throw if this manager cannot perform the step.
+      if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
+      if (ref !== undefined) await planWorktree(context, request, ref);
+      const run = step.kind === "land" ? undefined : step.args.run;
+      return run !== undefined && hasRun(run) ? "has-run" : "able";
+    },
+    job: ({ jobId, ...request }) =>
+      jobs.advance(
+        jobId,
+        (job) => perform(context, request, job),
+        (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
+      ),
+    cancelJob: ({ jobId }) => jobs.cancel(jobId),
+    worktrees: ({ owner }) =>
+      worktrees.records
+        .all()
+        .filter((record) => record.owner === owner && record.state !== "deleted")
+        .map(({ name, run, branch, target, path, createdAt }): WorktreeInfo => {
+          const place = { path: existsSync(path) ? path : undefined, manager: executor.instanceId };
+          return { worktree: name, run, branch, target, ...place, inUse: worktrees.isInUse(path), createdAt };
+        }),
+    removeWorktree: ({ owner, ...ref }) => worktrees.remove(requireRecord(context, owner, ref)),
+    adoptWorktree: ({ owner, fork, ...ref }) => {
+      const record = findRecord(context, owner, ref);
+      if (record !== undefined && !record.forks.includes(fork))
+        worktrees.records.save(record, { forks: [...record.forks, fork] });
+      return record !== undefined;
+    },
+  };
+}
+
+function resultLabel(outcome: JobOutcome): "ok" | "rejected" | "error" {
+  if (outcome.state !== "succeeded") return "error";
+  return isObject(outcome.data) && (outcome.data["ok"] ?? outcome.data["landed"]) === false ? "rejected" : "ok";
+}
+
+function findRecord({ worktrees }: Context, owner: string, ref: WorktreeRef): WorktreeRecord | undefined {
+  const all = worktrees.records.find(ref);
+  // Any owner's agent may work in a worktree that belongs to no run.
+  const usable = all.filter((record) => record.run === undefined || record.owner === owner);
+  const existing = usable.filter(({ state }) => state !== "deleted");
+  if (existing.length < 2) return existing[0] ?? usable[0];
+  const message = `${existing.length} repositories have a worktree named ${ref.worktree}`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "give the worktrees different names");
+}
+
+function requireRecord(context: Context, owner: string, ref: WorktreeRef): WorktreeRecord {
+  const record = findRecord(context, owner, ref);
+  if (record === undefined) throw noWorktreeError(ref);
+  return record;
+}
+
+async function planWorktree(context: Context, { owner, mayCreate }: JobRequest, ref: WorktreeRef): Promise<Worktree> {
+  const record = mayCreate ? findRecord(context, owner, ref) : requireRecord(context, owner, ref);
+  if (record !== undefined && record.state !== "deleted") return record;
+  if (!mayCreate) throw noWorktreeError(ref);
+  return (await context.worktrees.plan(record?.repository ?? context.workspace, ref.worktree, ref.run)).worktree;
+}
+
+async function perform(context: Context, request: JobRequest, job: Job): Promise<unknown> {
+  const { worktrees, executor, users } = context;
+  const { step, owner } = request;
+  const { signal } = job;
+  const inWorktree = async <T>(ref: WorktreeRef, task: (record: WorktreeRecord) => Promise<T>): Promise<T> =>
+    worktrees.use(await planWorktree(context, request, ref), { owner, run: ref.run }, signal, task);
+  switch (step.kind) {
+    case "exec": {
+      const execIn = prepareExec(context, step.args, job);
+      const ref = worktreeOf(step);
+      if (ref === undefined) return execIn(context.workspace);
+      return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
+    }
+    case "diff":
+      return inWorktree(step.args, (record) => diff(worktrees, record, step.args.message, signal));
+    case "land": {
+      const host = { signal, manager: executor.instanceId, isolatesAgents: users !== undefined };
+      return land(worktrees, requireRecord(context, owner, step.args.change), { ...step.args, ...host });
+    }
+  }
+}
+
+/** Throws if the command must not run. Otherwise returns the function that runs it in a directory. */
+function prepareExec({ worktrees }: Context, request: ExecArgs, job: Job): (cwd: string) => Promise<ExecResult> {
+  const { commands } = worktrees.tools;
+  const { command: name, args, timeoutMs } = request;
+  if (job.wasStarted && commands.find(name)?.repeatable !== true) {
+    throw new UncertainOutcome(`the command ${name} was interrupted, and its outcome is unknown`, {
+      next: "check whether it took effect, or declare it repeatable in cotal.yaml",
+    });
+  }
+  const command = commands.require(name);
+  const input = request.input === undefined ? undefined : `${JSON.stringify(request.input)}\n`;
+  return (cwd) =>
+    commands.run(command, cwd, { args, input, timeoutMs, signal: job.signal, beforeStart: job.markStarted });
+}

@@ -1,0 +1,80 @@
+/** What the manager knows about each worktree. It is stored in the data directory, where agents cannot change it. */
+import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import type { Log } from "../../../shared/daemon/log.ts";
+import type { WorktreeRef } from "../../../shared/protocol/api/workspace-contract.ts";
+import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+
+export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
+export type Worktree = z.infer<typeof Worktree>;
+
+/** `commit` is a change's last commit, and `as` the commit that stands for it on the target branch. */
+const Landing = z.object({ commit: z.string(), as: z.string() });
+export type Landing = z.infer<typeof Landing>;
+
+const WorktreeRecord = Worktree.extend({
+  v: z.literal(1),
+  owner: z.string(),
+  run: z.string().optional(),
+  /** The forks of `run` that continue in this worktree. */
+  forks: z.array(z.string()),
+  /** The branch that the worktree started from, and on which its changes land. Absent if `HEAD` was detached. */
+  target: z.string().optional(),
+  /** The commit at which the worktree's unlanded work begins. */
+  start: z.string(),
+  /**
+   * - `disposable`: the directory is being created or removed, and holds no work.
+   * - `checked-out`: it has its tracked files, but its preparation has not succeeded yet.
+   * - `removed`: only the branch is left.
+   * - `deleted`: the branch is gone too. The record remains for a while, so that a change does not land twice.
+   */
+  state: z.enum(["disposable", "checked-out", "ready", "removed", "deleted"]),
+  /** Stored before the target branch moves. */
+  landing: Landing.optional(),
+  /** Stored after it has moved. */
+  landed: Landing.optional(),
+  createdAt: z.number(),
+  changedAt: z.number(),
+});
+export type WorktreeRecord = z.infer<typeof WorktreeRecord>;
+
+export type WorktreeRecords = {
+  readonly all: () => WorktreeRecord[];
+  readonly get: (path: string) => WorktreeRecord | undefined;
+  /** There is more than one only if personas work in different repositories. */
+  readonly find: (ref: WorktreeRef) => WorktreeRecord[];
+  /** Applies a change to the latest version of a record, or stores a new record. Throws once the space has closed. */
+  readonly save: (record: WorktreeRecord, change: Partial<WorktreeRecord>) => WorktreeRecord;
+  readonly forget: (path: string) => void;
+};
+
+export function worktreeRecords(directory: string, closing: AbortSignal, log: Log): WorktreeRecords {
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  const fileOf = (path: string): string => join(directory, `${digestHex(digestOf(path))}.json`);
+  const records = new Map<string, WorktreeRecord>();
+  for (const name of readdirSync(directory).filter((each) => each.endsWith(".json"))) {
+    const record = WorktreeRecord.safeParse(parseJson(readFileSync(join(directory, name)))).data;
+    if (record === undefined) log.error("Ignoring a file that cannot be parsed", { file: join(directory, name) });
+    else records.set(record.path, record);
+  }
+  return {
+    all: () => [...records.values()],
+    get: (path) => records.get(path),
+    find: ({ worktree, run }) =>
+      [...records.values()].filter((each) => each.name === worktree && [each.run, ...each.forks].includes(run)),
+    save: (record, change) => {
+      closing.throwIfAborted();
+      const changed = { ...(records.get(record.path) ?? record), ...change, changedAt: Date.now() };
+      writePrivateInSharedFolder(fileOf(changed.path), JSON.stringify(changed));
+      records.set(changed.path, changed);
+      return changed;
+    },
+    forget: (path) => {
+      rmSync(fileOf(path), { force: true });
+      records.delete(path);
+    },
+  };
+}

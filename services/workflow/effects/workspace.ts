@@ -1,0 +1,70 @@
+/** The effects that use a manager's workspace: `exec`, `diff` and `land`. Each is one goal of the manager. */
+import { z } from "zod";
+import type { EffectRequest } from "../../../shared/language/types.ts";
+import { DiffArgs, ExecArgs, LandArgs } from "../../../shared/protocol/api/workspace-contract.ts";
+import { ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { type Effect, type EffectContext, type Progress, succeeded } from "./effect.ts";
+import { failedStep } from "./failures.ts";
+import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
+
+const endpoint = EndpointName.Manager;
+
+/** Recorded with a step that names a worktree. A fork's copy of the step still names the run that performed it. */
+const Recorded = z.object({ run: z.string(), worktree: z.string().optional() });
+
+/** Lets a fork continue in a worktree that the original run used before the fork began. */
+export async function adoptWorktree(run: EffectContext, worktree: string | undefined): Promise<void> {
+  if (worktree === undefined) return;
+  const [original] = run.entries.flatMap(({ kind, status, external, result }) => {
+    const recorded = status === "ok" ? Recorded.safeParse(external).data : undefined;
+    const name = kind === "spawn" && isObject(result) ? result["worktree"] : recorded?.worktree;
+    return recorded !== undefined && name === worktree ? recorded.run : [];
+  });
+  if (original === undefined || original === run.row.runId) return;
+  await (await run.client()).call(endpoint, "worktree-adopt", { worktree, run: original, fork: run.row.runId });
+}
+
+function goalEffect<K extends "exec" | "diff" | "land">(
+  schema: z.ZodType,
+  argsOf: (input: EffectRequest<K>["input"], run: string) => object,
+): Effect<K> {
+  const worktreeOf = (input: object): string | undefined => Recorded.pick({ worktree: true }).parse(input).worktree;
+  // The goals have no deadline: the manager enforces a command's timeout, from when the command starts.
+  return {
+    prepare: async ({ row: { runId } }, { input }) => {
+      const worktree = worktreeOf(input);
+      return { run: runId, ...(worktree !== undefined && { worktree }) };
+    },
+    advance: async (run, { kind, input, requestId }) => {
+      const parsed = schema.safeParse(argsOf(input, run.row.runId));
+      if (!parsed.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(parsed.error) });
+      const existing = await readGoal(run, { endpoint, requestId });
+      if (existing !== undefined) return progressOf(existing);
+      await adoptWorktree(run, worktreeOf(input));
+      return progressOf(await advanceGoal(run, { endpoint, requestId }, kind, parsed.data));
+    },
+    peek: async (run, { requestId }) => {
+      const goal = await readGoal(run, { endpoint, requestId });
+      return goal?.status === "ended" && goal.state !== "cancelled" ? progressOf(goal) : undefined;
+    },
+    stop: (run, { requestId }) => cancelGoal(run, { endpoint, requestId }),
+  };
+}
+
+function progressOf(goal: GoalProgress): Progress {
+  if (goal.status === "waiting") return goal;
+  const { state, data, error, at } = goal;
+  if (state === "succeeded") return succeeded(data, at);
+  if (state !== "uncertain" || error === undefined) return failedGoal(goal);
+  return { ...failedStep({ ...error, code: ErrorCode.Unavailable, outcome: Outcome.Unknown }), endedAt: at };
+}
+
+export const exec = goalEffect<"exec">(ExecArgs, ({ timeout, ...input }, run) => ({
+  ...input,
+  timeoutMs: timeout,
+  run,
+}));
+export const diff = goalEffect<"diff">(DiffArgs, (input, run) => ({ ...input, run }));
+export const land = goalEffect<"land">(LandArgs, (input) => input);
