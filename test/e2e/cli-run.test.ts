@@ -7,7 +7,7 @@ import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
 let plane: TestPlane;
 
 beforeAll(async () => {
-  plane = await startPlane(withDaemons("workflow"));
+  plane = await startPlane(withDaemons("workflow", "manager"));
 }, 90_000);
 
 afterAll(() => plane.stop());
@@ -34,6 +34,26 @@ test("A.12 start follows a run until it is answered, and show and fork report it
   expect(following.out()).toMatch(/log +hello[^]*Output: 7\n$/);
   expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ runId, state: "completed", output: 7 });
   expect((await plane.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
+}, 90_000);
+
+test("start and show say that an agent waits for an approval, or is paused", async () => {
+  await plane.json("persona", "add", program("asker.md", "---\nagent: scripted\n---\n"));
+  const source = `const agent = await spawn("asker");
+    await turn(agent, { name: "first", prompt: "run npm test" });
+    await turn(agent, { name: "second", prompt: "work 0" });`;
+  const following = plane.start("run", "start", program("ask.js", source));
+  await following.waitForOutput("or cotal deny");
+  const [, name, id] = /^(\w+) is waiting for your approval: Run npm test[^]*cotal approve (\w+)/m.exec(
+    following.out(),
+  );
+  const [{ runId }] = await plane.json("run", "list", "--name", "ask.js");
+  expect((await plane.run("run", "show", runId)).out).toContain(`cotal approve ${id}`);
+  await plane.json("agent", "pause", name);
+  await plane.json("approve", id);
+  await following.waitForOutput(`${name}: paused by cli`);
+  await plane.json("agent", "resume", name);
+  expect((await following.ended).code).toBe(0);
+  expect(following.out().match(/waiting for your approval/g)).toHaveLength(1);
 }, 90_000);
 
 test("a failed run exits with 1 and shows its source line", async () => {

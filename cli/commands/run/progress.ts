@@ -1,6 +1,8 @@
 /** Prints a run's steps and state, once or as they happen. */
+import { pause } from "../../../shared/async/wait.ts";
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
 import type { Runs } from "../../../shared/client/runs/types.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
 import { truncate } from "../../../shared/language/diagnostics.ts";
 import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
@@ -10,8 +12,10 @@ import { Exit } from "../../exit.ts";
 import type { Item, Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
+import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
 
 const DETAIL_WIDTH = 70;
+const AGENT_POLL_MS = 2000;
 const STYLES = { pending: "yellow", ok: "green", failed: "red", cancelled: "dim", refused: "red" } as const;
 
 export const runItem = (run: RunSummary): Item => ({ kind: "run", ...withIsoTimestamps(run, "createdAt", "endedAt") });
@@ -93,16 +97,33 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
 }
 
 /** Prints progress until the run ends or pauses, and returns the command's exit code. */
-export async function followRun(runs: Runs, runId: string, out: Output): Promise<Exit> {
-  for await (const event of runs.follow(runId)) {
-    if (event.kind === "log") out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
-    else if (event.kind === "step") await printProgress(runs, runId, event.step, out);
-    else {
-      printRun(out, event.run);
-      if (event.run.state === "completed") return Exit.Done;
+export async function followRun(runs: Runs, runId: string, out: Output, session: Session | undefined): Promise<Exit> {
+  const agentSteps = new Set<string>();
+  const ended = new AbortController();
+  const printHeld = heldAgentsPrinter(session, runId, out, ended.signal);
+  const watchAgents = async (): Promise<void> => {
+    while (!ended.signal.aborted) {
+      if (agentSteps.size > 0) await printHeld();
+      await pause(AGENT_POLL_MS, ended.signal);
     }
+  };
+  void watchAgents();
+  try {
+    for await (const event of runs.follow(runId)) {
+      if (event.kind === "log") out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
+      else if (event.kind === "step") {
+        if (waitsForAgent(event.step)) agentSteps.add(event.step.key);
+        else agentSteps.delete(event.step.key);
+        await printProgress(runs, runId, event.step, out);
+      } else {
+        printRun(out, event.run);
+        if (event.run.state === "completed") return Exit.Done;
+      }
+    }
+    return Exit.Refused;
+  } finally {
+    ended.abort();
   }
-  return Exit.Refused;
 }
 
 async function printProgress(runs: Runs, runId: string, step: RunStep, out: Output): Promise<void> {

@@ -8,6 +8,7 @@ import { indented, oneLine, tableWithHeader } from "../../output/text.ts";
 import { ago } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
 import {
   followRun,
   formatDuration,
@@ -68,8 +69,8 @@ function list(invocation: Invocation<ListOptions>): Promise<void> {
 
 function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
   const { options, out } = invocation;
-  return withRuns(invocation, async (runs) => {
-    if (options.follow === true) return followRun(runs, runId, out);
+  return withRuns(invocation, async (runs, _caller, session) => {
+    if (options.follow === true) return followRun(runs, runId, out, session);
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {
       out.item(runItem(run), indented(run.program.source.replaceAll("\r\n", "\n").trimEnd(), 0));
@@ -82,6 +83,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
     printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
     out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));
+    if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out)();
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;
   });

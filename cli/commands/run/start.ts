@@ -2,6 +2,7 @@
 import { basename } from "node:path";
 import type { Command } from "commander";
 import type { Runs } from "../../../shared/client/runs/types.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
 import type { Started } from "../../../shared/protocol/run/shapes.ts";
 import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
@@ -49,8 +50,8 @@ async function start(invocation: Invocation<Options & { input?: string; seed?: s
   if (program === undefined) return Exit.Refused;
   const args = { source: program.source, name: basename(file), input, key: options.key, seed: options.seed };
   await enterProject(options, out);
-  return withProjectRuns(invocation, async (runs, project) =>
-    report(invocation, runs, await runs.start(args), project),
+  return withProjectRuns(invocation, async (runs, project, session) =>
+    report(invocation, runs, await runs.start(args), project, session),
   );
 }
 
@@ -58,8 +59,8 @@ async function fork(invocation: Invocation<Options & { file?: string }>, runId =
   const { file, key } = invocation.options;
   const source = file === undefined ? undefined : loadProgram(file, invocation.out)?.source;
   if (file !== undefined && source === undefined) return Exit.Refused;
-  return withProjectRuns(invocation, async (runs, project) =>
-    report(invocation, runs, await runs.fork(runId, { step, source, key }), project),
+  return withProjectRuns(invocation, async (runs, project, session) =>
+    report(invocation, runs, await runs.fork(runId, { step, source, key }), project, session),
   );
 }
 
@@ -68,6 +69,7 @@ async function report(
   runs: Runs,
   started: Started,
   project: string | undefined,
+  session: Session | undefined,
 ): Promise<Exit> {
   const { runId, created, state } = started;
   const output = state === "completed" ? (await runs.get(runId)).output : null;
@@ -81,5 +83,5 @@ async function report(
     return Exit.Done;
   }
   out.note("The run continues if you press Ctrl-C.");
-  return followRun(runs, runId, out);
+  return followRun(runs, runId, out, session);
 }

@@ -1,0 +1,50 @@
+/** Says what is holding up a run's agents. Without it, a run whose agent waits for an approval would look hung. */
+import { agentsOf } from "../../../shared/client/agents/agents.ts";
+import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
+import type { AgentInfo } from "../../../shared/protocol/api/manager-shapes.ts";
+import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { RunStep } from "../../../shared/protocol/run/shapes.ts";
+import type { Output } from "../../output/output.ts";
+import { indented, oneLine } from "../../output/text.ts";
+
+export const waitsForAgent = ({ kind, state }: RunStep): boolean =>
+  state === "pending" && (kind === "turn" || kind === "ask");
+
+/** Returns a function that prints what it has not printed at its last call. It prints no JSON, and never rejects. */
+export function heldAgentsPrinter(
+  session: Session | undefined,
+  runId: string,
+  out: Output,
+  ended?: AbortSignal,
+): () => Promise<void> {
+  let printed: string[] = [];
+  let mayAsk = !out.json;
+  return async () => {
+    if (session === undefined || !mayAsk) return;
+    const texts = await describeAgents(session, runId).catch((thrown: unknown) => {
+      const { code, message } = toCotalError(thrown);
+      mayAsk = code !== ErrorCode.PermissionDenied;
+      return [`Cannot see whether its agents are waiting: ${oneLine(message)}`];
+    });
+    if (ended?.aborted === true) return;
+    out.lines(...texts.filter((text) => !printed.includes(text)));
+    printed = texts;
+  };
+}
+
+async function describeAgents(session: Session, run: string): Promise<string[]> {
+  const { agents } = await agentsOf(session).list({ run });
+  const approvals = agents.some(({ state }) => state === "waiting") ? await approvalsOf(session).list() : [];
+  const requestsOf = ({ name, owner }: AgentInfo): string[] =>
+    approvals
+      .filter(({ approval }) => approval.source === `agent ${name}` && approval.owner === owner)
+      .map(
+        ({ id, approval }) =>
+          `${name} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
+      );
+  return agents.flatMap((agent) => [
+    ...(agent.detail === undefined ? [] : [`${agent.name}: ${indented(agent.detail, 4)}`]),
+    ...requestsOf(agent),
+  ]);
+}
