@@ -151,3 +151,27 @@ test("a spawn says that a reused branch is behind", { timeout: 120_000 }, async 
   expect(agent.detail).toBe("the branch cotal/old is 1 commit behind main");
   await expect(space.agents.removeWorktree({ worktree: "old" })).rejects.toMatchObject({ code: "conflict" });
 });
+
+test("a run's worktree stays on its manager, and waits for it", { timeout: 180_000 }, async () => {
+  const workspace = join(space.root, "second-workspace");
+  createRepository(workspace, { "cotal.yaml": "commands:\n  touch: [touch, second.txt]\n" });
+  const settings = { COTAL_MANAGER_WORKSPACE: workspace, COTAL_MANAGER_CAPACITY: "1" };
+  const second = space.startManager("second", settings);
+  await expect.poll(async () => (await space.agents.managers()).managers, POLL).toHaveLength(2);
+  // Only the second manager has the command, and the first has more capacity.
+  const { runId } = await runs.start({
+    source: `await cotal.exec("touch", { name: "touch", worktree: "fix" });
+      await cotal.despawn(await spawn("helper", { worktree: "fix" }));
+      await checkpoint("pause", "Continue?");
+      cotal.output(await cotal.land(await cotal.diff("fix", { name: "change" }), { name: "land" }));`,
+  });
+  await untilAsked(runId);
+  const { agents } = await space.agents.list({ run: runId, ended: true });
+  expect(agents[0]?.worktree?.path).toContain("second-workspace");
+  await second.kill("SIGTERM");
+  await approveWhenAsked(space, runId);
+  await expect.poll(async () => (await runs.steps(runId)).steps.at(-1), POLL).toMatchObject({ kind: "diff" });
+  space.startManager("second", settings);
+  expect(await runs.result(runId)).toMatchObject({ output: { landed: true } });
+  expect([workspace, space.workspace].map((each) => existsSync(join(each, "second.txt")))).toEqual([true, false]);
+});

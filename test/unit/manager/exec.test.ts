@@ -3,6 +3,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { commandFiles } from "../../../services/manager/workspace/open.ts";
+import { readTeamFile } from "../../../shared/agents/team-file.ts";
 import { identify } from "../../../shared/daemon/process-identity.ts";
 import { MAX_GOAL_BYTES } from "../../../shared/protocol/journal/goal.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/repository.ts";
@@ -177,4 +178,15 @@ describe("a new worktree", { timeout: 60_000 }, () => {
     await expect(diff("fix")).rejects.toThrow("is not a Git worktree");
     expect([existsSync(join(path, "b.txt")), git(repository, "status", "--porcelain")]).toEqual([true, " M a.txt"]);
   });
+});
+
+test("a team file may have only commands, and checking it validates them", () => {
+  const { root } = newWorkspace();
+  const read = (rest: string) => {
+    writeFiles(root, { "team.yaml": `apiVersion: cotal/v1\nkind: Mesh\n${rest}` });
+    return readTeamFile(join(root, "team.yaml"));
+  };
+  expect(read("commands:\n  test: [npm, test]").personas).toEqual([]);
+  expect(() => read("commands:\n  test: npm test")).toThrow("team.yaml:4: commands.test");
+  expect(() => read("")).toThrow("agents");
 });
