@@ -32,7 +32,7 @@ export type Descendant = ProcessIdentity & ProcessStat;
 type Listed = Descendant & { readonly isMarked: boolean };
 
 /** A number of up to 62 bits, which is too large to matter as a limit. */
-function markerOf({ pid, start, boot }: ProcessIdentity): string {
+export function markerOf({ pid, start, boot }: ProcessIdentity): string {
   return String(createHash("sha256").update(`${pid} ${start} ${boot}`).digest().readBigUInt64BE() >> 2n);
 }
 

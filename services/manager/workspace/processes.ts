@@ -8,7 +8,7 @@
  * 3. A restarted manager starts no process until those of its predecessor are gone.
  */
 import { spawn } from "node:child_process";
-import { createHash, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +20,7 @@ import { ProcessIdentity, identify, waitForProcessExit } from "../../../shared/d
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { parseJson } from "../../../shared/protocol/base/json.ts";
 import type { AgentUsers } from "../host/users.ts";
-import { killDescendants } from "../runner/descendants.ts";
+import { killDescendants, markerOf } from "../runner/descendants.ts";
 import { signalGroup } from "../runner/drivers/child.ts";
 import { type CommandLine, inSharedWorkspace } from "../runner/shared-workspace.ts";
 import { OutputTail } from "./output.ts";
@@ -112,10 +112,6 @@ async function endEarlier(file: string): Promise<void> {
   if (kind === "git") await waitForProcessExit(identity, GIT_TIMEOUT_MS);
   await killDescendants(identity, [identity]);
 }
-
-/** Must agree with `../runner/descendants.ts`. */
-const markerOf = ({ pid, start, boot }: ProcessIdentity): bigint =>
-  createHash("sha256").update(`${pid} ${start} ${boot}`).digest().readBigUInt64BE() >> 2n;
 
 async function run(
   request: ProcessRequest,

@@ -70,6 +70,16 @@ test.each([
   expect(await nextText()).toBe(note);
 });
 
+test("a workflow is told that a turn had no answer, and a retry after an outage keeps its reason", async () => {
+  const turn = await workflowTurn();
+  turn.fail("rate limit exceeded");
+  const retry = await agent.nextTurn();
+  await status().toMatchObject({ state: "working", reason: expect.stringMatching(/^retrying after provider error/) });
+  retry.end();
+  expect(await turn.result).toMatchObject({ note: expect.stringContaining("gave no answer") });
+  await status().not.toHaveProperty("reason");
+});
+
 test("text after an early message is sent too, but text before it is not", async () => {
   const turn = await turnFor("work");
   await agent.tool("cotal_dm", { to: ann.me.id, text: "On it" });
@@ -128,6 +138,7 @@ test("a peer's @ reaches the program only as a JSON escape", async () => {
 
 test.each([
   ["has ended", ["Session not found"], ["load"]],
+  ["is unknown", ['Resource not found: {"sessionId":"test"}'], ["load"]],
   ["is full", ["400 prompt is too long"], ["new"]],
   ["keeps failing", ["invalid history", "invalid history"], ["new"]],
 ])("a conversation that %s is replaced, and the message is answered", async (_, errors, opened) => {
@@ -187,7 +198,9 @@ test("an approval hides a key in a diff or in a list of arguments, and names a c
   expect(detail).toMatch(/"deploy","--api-key",[^]*\n A=1\n\+API_KEY=/);
   expect(detail).not.toContain("hunter");
   void turn.askPermission({ kind: "edit", content, locations: [{ path: ".env" }, { path: "big.bin" }] });
-  await expect.poll(() => agent.runner.status().permissions[1]?.detail).toMatch(/\]\nThe agent did not .* "big.bin"\.$/);
+  await expect
+    .poll(() => agent.runner.status().permissions[1]?.detail)
+    .toMatch(/\]\nThe agent did not .* "big.bin"\.$/);
   turn.end("Done");
   await turn.result;
 });

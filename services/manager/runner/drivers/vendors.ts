@@ -27,7 +27,7 @@ const REFUSED = /content_filter|usage polic/i;
 /** Qwen Code reports this after it has repeated the request itself. */
 const EMPTY_ANSWER = /stream ended with empty response/i;
 const CONVERSATION_ENDED =
-  /session (?:not found|has ended)|start a new session|process (?:has )?exited|connection to codex was lost/i;
+  /session (?:not found|has ended)|resource not found.{0,8}sessionId|start a new session|process (?:has )?exited|connection to codex was lost/i;
 const EARLY_STOPS: Readonly<Record<string, string>> = {
   refusal: "the model refused",
   max_tokens: "the model reached its token limit",

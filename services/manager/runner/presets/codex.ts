@@ -24,6 +24,9 @@ import {
 } from "./preset.ts";
 
 const ASKING_MODE = "read-only";
+/** Otherwise Codex waits for an unreachable provider for ever, and appears to be working. */
+const REPORT_OUTAGES = ["-c", "features.unbounded_connection_retries=false"];
+const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const LAUNCHER = '#!/bin/sh\nexec "$COTAL_CODEX_NODE" "$COTAL_CODEX_PROXY" "$@"\n';
 
 const inCodexHome = (env: Environment, file: string): string => configPath(env, "CODEX_HOME", ".codex", file);
@@ -72,7 +75,7 @@ function proxyEnvironment(context: PresetContext): Environment {
     throw cannotEnforce(persona, `Codex would trust ${settings}, and CODEX_PATH is not set`);
   }
   const proxy: ProxySettings = {
-    command: usesKey ? [...command, "-c", 'cli_auth_credentials_store="ephemeral"'] : command,
+    command: [...command, ...REPORT_OUTAGES, ...(usesKey ? KEY_IN_MEMORY : [])],
     untrusted: settings === undefined ? [] : directories,
   };
   const launcher = write("codex", LAUNCHER);

@@ -128,7 +128,9 @@ export class Scheduler {
       };
       this.#advance();
     }, fail);
-    status.set({ state: "working", reason: undefined });
+    // An outage is not over until a turn has succeeded.
+    const isOutage = this.#retry !== undefined && this.#retry.code !== "retrying";
+    status.set({ state: "working", reason: isOutage ? `retrying after ${this.#retry?.reason}` : undefined });
     this.#updateRole(false);
   }
 

@@ -13,6 +13,8 @@ import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
 
 const MAX_STORED_RESULTS = 256;
+/** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
+const NO_ANSWER = "[The agent gave no answer, so its work may have failed or may still be running.]";
 
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
@@ -82,7 +84,7 @@ function outcomeOf({ schema }: WorkflowTurn, text: string, stoppedEarly: string 
     if (schema !== undefined) return { status: "unanswered", note };
     return { status: "blocked", note: fitAnswer(`${note}\n\n${text}`.trim()) };
   }
-  if (schema === undefined) return { status: "done", note: fitAnswer(text) };
+  if (schema === undefined) return { status: "done", note: fitAnswer(text) || NO_ANSWER };
   if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
   try {
     return { status: "answered", value: parseAnswer(objectIn(text), schema) };
