@@ -1,17 +1,20 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
 import { type Approval, type Approvals, approvalsOf } from "../../shared/client/checkpoints/approvals.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { isObject } from "../../shared/protocol/base/json.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { withSession } from "../connection/session.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { jsonArgument } from "../json-argument.ts";
+import { colourDiff } from "../output/diff.ts";
 import { examples } from "../output/help.ts";
 import type { Output } from "../output/output.ts";
 import { indented, oneLine } from "../output/text.ts";
 import { formatAge, withIsoTimestamps } from "../output/time.ts";
 import { type Invocation, handle } from "../program.ts";
 
-type AnswerOptions = { readonly value?: string; readonly note?: string };
+type AnswerOptions = { readonly value?: string; readonly note?: string; readonly always?: boolean };
 
 export function registerApprovals(program: Command): void {
   const command = program
@@ -27,6 +30,7 @@ export function registerApprove(program: Command): void {
     .description("Approve a request listed by cotal approvals. Only the first answer counts.")
     .addHelpText("after", examples("approve 3f9c01ab77e2", `approve 3f9c01ab77e2 --value '{"replicas":2}'`))
     .option("--value <json>", "the answer, if the request has a schema: JSON, @FILE, or - for standard input")
+    .option("--always", "also allow this agent to run exactly this command from now on")
     .option("--note <text>", "a comment to store with the answer");
   handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "approve", id));
 }
@@ -36,7 +40,7 @@ export function registerDeny(program: Command): void {
     .command("deny <id>")
     .description("Deny a request listed by cotal approvals. Only the first answer counts.")
     .addHelpText("after", examples("deny 3f9c01ab77e2 --note 'wait for the review'"))
-    .option("--note <text>", "a reason to store with the answer");
+    .option("--note <text>", "a reason to store with the answer, which an agent that asked is told");
   handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "deny", id));
 }
 
@@ -67,22 +71,35 @@ function print(out: Output, { id, endpoint, token, approval, schema, createdAt, 
   const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
   const field = (label: string, value: unknown): string[] =>
     value === undefined ? [] : [`  ${label}: ${oneLine(JSON.stringify(value))}`];
+  // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
+  const isToolCall = endpoint === EndpointName.Manager;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
     `${out.style("bold", id)}  from ${from}, expires in ${formatAge(deadline - Date.now())}`,
-    `    ${indented(prompt, 4)}`,
-    ...field("details", details),
+    `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
+    ...field("details", isToolCall ? undefined : details),
     ...field("approver", approver),
     ...field("schema of --value", schema),
   );
 }
 
+export function canApproveAlways({ endpoint, approval: { details } }: Approval): boolean {
+  return endpoint === EndpointName.Manager && isObject(details) && "command" in details && details["once"] !== true;
+}
+
 async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "deny", id = ""): Promise<Exit> {
   const { options, out } = invocation;
-  const response = { value: await jsonArgument("--value", options.value), note: options.note };
+  const always = options.always === true;
+  if (always && options.value !== undefined) throw new UsageError("--always and --value cannot be used together");
+  const response = { value: always ? { always } : await jsonArgument("--value", options.value), note: options.note };
   const { endpoint, token, state } = await withApprovals(invocation, async (approvals) => {
     const approval = await approvals.get(id);
+    if (always && !canApproveAlways(approval)) {
+      throw new UsageError("this request can only be approved once", {
+        next: "leave out --always, which is for an agent's command in a known directory that no rule asks about",
+      });
+    }
     if (verb === "approve" && approval.schema !== undefined && response.value === undefined) {
       throw new UsageError("this request needs a value as its answer", {
         next: `pass --value with JSON that matches the schema shown by cotal approvals ${id}`,

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { channelPattern } from "../protocol/base/channels.ts";
 import { toCotalError } from "../protocol/base/errors.ts";
 import { ROLE_TOKEN } from "../protocol/base/grammar.ts";
+import { PermissionRules } from "./permission-rules.ts";
 
 export { defaultAgentName } from "../protocol/base/agent-names.ts";
 
@@ -92,6 +93,8 @@ export const PersonaFields = z
     cwd: Text,
     /** What happens when the agent asks to use a tool. `ask` asks a person. */
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
+    /** Decide requests before `permissions` does. */
+    permissionRules: PermissionRules,
     /** The only tools of the agent program that it may use, by the program's own names. Cotal's tools always remain. */
     tools: z.array(z.string()),
     /** Tools of the agent program that it may not use. */

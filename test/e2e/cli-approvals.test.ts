@@ -49,6 +49,7 @@ test("the user lists, approves and denies requests, and their other actors canno
   expect((await plane.run("approvals", first)).out).toContain("Deploy\\u{1b}[2J now?");
   expect((await plane.run("approve", second, "--as", "agent")).err).toContain("approve capability");
   expect((await plane.run("approve", first)).err).toContain("pass --value");
+  expect((await plane.run("approve", second, "--always")).err).toContain("only be approved once");
   await plane.json("approve", first, "--value", "3");
   await plane.json("deny", second, "--note", "later");
   expect(await host.checkpoints.wait("first")).toMatchObject({

@@ -1,5 +1,6 @@
 /** Permission requests and workflow checkpoints. A prompt is never Markdown, which could hide part of a command. */
 import type { VNode } from "preact";
+import { diffLines } from "../../../shared/agents/diff-lines.ts";
 import type { Approval } from "../../../shared/client/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction } from "../data/live.ts";
@@ -21,7 +22,20 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
 
 /** Shows control and formatting characters, which could otherwise reorder or hide text. */
 const reveal = (text: string): string =>
-  text.replace(/(?![\n\t])[\p{Cc}\p{Cf}]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`);
+  text.replace(
+    /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
+    (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`,
+  );
+
+function ToolCall({ text }: { text: string }): VNode {
+  return (
+    <pre class="tool-call">
+      {diffLines(text).map((line, index) => (
+        <span key={index} data-line={line.kind}>{`${reveal(line.text)}\n`}</span>
+      ))}
+    </pre>
+  );
+}
 
 export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
   return (
@@ -87,8 +101,8 @@ export function ApprovalCard({ item }: { item: Approval }): VNode {
           {deadline - createdAt < YEAR_MS && ` · expires ${clock(deadline)}`}
         </small>
       </div>
-      {isPermission ? <pre>{reveal(approval.prompt)}</pre> : <p class="prompt">{reveal(approval.prompt)}</p>}
-      {!run && approval.details !== undefined && (
+      {isPermission ? <ToolCall text={approval.prompt} /> : <p class="prompt">{reveal(approval.prompt)}</p>}
+      {!run && !isPermission && approval.details !== undefined && (
         <details>
           <summary>Details</summary>
           <Json value={approval.details} />

@@ -6,6 +6,7 @@
  * 2. The checkpoint's token derives from the request, so a restarted manager finds the same approval and its answer.
  */
 import { checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { PermissionRequest } from "../runner/control/protocol.ts";
 import type { Agent } from "./agent.ts";
@@ -19,14 +20,21 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   };
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {
-    const { id, title, detail, expiresAt } = request;
+    const { id, title, detail, details, expiresAt } = request;
     const token = tokenOf(agent, request);
-    const approval = { owner: record.owner, source: `agent ${record.name}`, prompt: `${title}\n${detail}`.trim() };
+    const approval = {
+      owner: record.owner,
+      source: `agent ${record.name}`,
+      prompt: detail === "" ? title : `${title}\n${detail}`,
+      ...(details && { details }),
+    };
     try {
       agent.save({ approvals: [...new Set([...agent.record.approvals, token])] });
       await checkpoints.create({ token, deadline: expiresAt, approval });
       const { state, answer } = await checkpoints.wait(token, withdrawn);
-      await runner.call("decide", { id, allow: state === "resumed", ...(answer && { by: answer.by }) });
+      const always = isObject(answer?.value) && answer.value["always"] === true;
+      const given = answer && { by: answer.by, note: answer.note, always };
+      await runner.call("decide", { id, allow: state === "resumed", ...given });
     } catch (thrown) {
       if (closing.aborted) return;
       if (!withdrawn.aborted) {

@@ -15,6 +15,9 @@ export function parseDefinedPersona(text: string, file: string): ParsedPersona {
   const { persona } = parsed;
   const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
   if (persona.permissions === "allow") forbidden.push("permissions: allow");
+  if (persona.permissionRules?.some(({ decision }) => decision === "allow") === true) {
+    forbidden.push("permissionRules that allow");
+  }
   if (forbidden.length === 0) return parsed;
   throw notExecuted(
     ErrorCode.PermissionDenied,

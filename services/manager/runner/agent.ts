@@ -32,14 +32,16 @@ const MAX_QUEUED_PROMPTS = 1000;
 export async function driveAgent(runner: RunnerContext, child: Child | undefined): Promise<Controls> {
   const { dir, launch, stopping } = runner;
   const store = openStore(dir);
-  const permissions = createPermissions(runner);
+  const permissions = createPermissions(runner, store);
   const tools = await openToolSocket(runner);
   stopping.throwIfAborted();
   const [connected, driver] = await Promise.all([
     openSession(runner, store),
     child === undefined
       ? openTerminal(runner)
-      : openAcp(runner, child, store, async (call) => isOwnTool(call, tools.names()) || permissions.request(call)),
+      : openAcp(runner, child, store, async (call) =>
+          isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call),
+        ),
   ]);
   stopping.throwIfAborted();
 

@@ -11,6 +11,7 @@ import { PRESETS } from "./presets.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
 import { baseInstructions } from "./turns/prompts.ts";
+import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 
 export { basicEnvironment } from "./environment.ts";
 
@@ -120,6 +121,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     env: {
       ...env,
       ...configured?.env,
+      ...fixedDirectoryEnvironment(found.preset),
       COTAL_AGENT_NAME: access.name,
       ...(driver === "program"
         ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) }

@@ -25,6 +25,7 @@ import { parseJson } from "../../../shared/protocol/base/json.ts";
 
 const DENIED = { code: "permission-denied" };
 const POLL = { timeout: 60_000 };
+const ASKING_AGENT = join(import.meta.dirname, "../../support/asking-agent.mjs");
 
 let space: ManagedSpace;
 let agents: Agents;
@@ -113,6 +114,27 @@ describe("a running agent", () => {
       expect((await turn).note).toMatch(note);
     }
     await expect(collect(agentsOf(itself).logs(lead))).rejects.toMatchObject(DENIED);
+  });
+
+  test("is told why a command was denied, and does not ask again for one that is always approved", async () => {
+    space.writePersona("asker", `command: ${JSON.stringify([process.execPath, ASKING_AGENT])}`);
+    const asker = await agents.spawn({ persona: "asker" });
+    onTestFinished(async () => void (await agents.despawn(asker)));
+    const nextRequest = async () => {
+      await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
+      return (await approvalsOf(space.session).list())[0];
+    };
+    const denied = agents.turn({ agent: asker, prompt: "make\nmake all" });
+    const { id, approval } = await nextRequest();
+    expect(approval.details).toEqual({ command: "make\nmake all" });
+    expect((await space.plane.run("approvals")).out).toMatch(/Run a command\n {4}\$ make\n {4}> make all\n$/);
+    await space.plane.json("deny", id, "--note", "use npm");
+    expect(await denied).toMatchObject({ status: "done", note: "I was told: use npm" });
+
+    const approved = agents.turn({ agent: asker, prompt: "npm test" });
+    await space.plane.json("approve", (await nextRequest()).id, "--always");
+    expect((await approved).note).toBe("allow_once");
+    expect((await agents.turn({ agent: asker, prompt: "npm test" })).note).toBe("allow_once");
   });
 
   test("withdraws its request for permission when it is interrupted", async () => {

@@ -198,9 +198,7 @@ test("an approval hides a key in a diff or in a list of arguments, and names a c
   expect(detail).toMatch(/"deploy","--api-key",[^]*\n A=1\n\+API_KEY=/);
   expect(detail).not.toContain("hunter");
   void turn.askPermission({ kind: "edit", content, locations: [{ path: ".env" }, { path: "big.bin" }] });
-  await expect
-    .poll(() => agent.runner.status().permissions[1]?.detail)
-    .toMatch(/\]\nThe agent did not .* "big.bin"\.$/);
+  await expect.poll(() => agent.runner.status().permissions[1]?.detail).toMatch(/\nThe agent did not .* "big.bin"\.$/);
   turn.end("Done");
   await turn.result;
 });

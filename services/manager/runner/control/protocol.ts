@@ -65,6 +65,8 @@ export type PermissionRequest = {
   readonly id: string;
   readonly title: string;
   readonly detail: string;
+  /** Set for a command, which is redacted. With `once`, an approval cannot be remembered. */
+  readonly details?: { readonly command: string; readonly once?: boolean } | undefined;
   readonly expiresAt: number;
 };
 
@@ -134,8 +136,14 @@ export type Commands = {
   /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
   cancelTurn(args: { readonly id: string }): void;
-  /** Allows or denies the `PermissionRequest` with this id. */
-  decide(args: { readonly id: string; readonly allow: boolean; readonly by?: string }): void;
+  /** Allows or denies the `PermissionRequest` with this id. `always` goes with an approval, `note` with a denial. */
+  decide(args: {
+    readonly id: string;
+    readonly allow: boolean;
+    readonly by?: string;
+    readonly always?: boolean;
+    readonly note?: string | undefined;
+  }): void;
   /** Queues a turn whose answer goes only to the transcript. */
   prompt(args: { readonly from: string; readonly text: string }): void;
   /** Writes keystrokes to the agent's terminal. */

@@ -1,12 +1,13 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { isObject } from "../../../../shared/protocol/base/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { collectText } from "../long-text.ts";
 import { mustAsk } from "../presets/preset.ts";
+import { CHANGES_FILES } from "../turns/rules.ts";
 import { tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
-const CHANGES_FILES: readonly unknown[] = ["edit", "delete", "move"];
 
 /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
 export type Collected = {
@@ -77,7 +78,12 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
     },
     asked: (call) => {
       hasAsked = true;
-      return complete(call);
+      // A request may repeat only a part of the input, and leave out the directory of a command.
+      const earlier = running.get(call.toolCallId)?.rawInput;
+      const { rawInput } = call;
+      return complete(
+        isObject(earlier) && isObject(rawInput) ? { ...call, rawInput: { ...earlier, ...rawInput } } : call,
+      );
     },
     finish: () => {
       endPassage();

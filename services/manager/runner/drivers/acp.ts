@@ -19,15 +19,16 @@ import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type Conversations, initialize, storedConversation } from "./acp-conversation.ts";
+import { relayDenials } from "./acp-denials.ts";
 import { messagesOnly } from "./acp-output.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
 import { type Collected, type TurnUpdates, collectUpdates } from "./acp-updates.ts";
 import type { Child } from "./child.ts";
-import type { BackgroundListener, Driver } from "./driver.ts";
+import type { BackgroundListener, Decision, Driver } from "./driver.ts";
 import { type Explained, earlyStopIn, endingOf, explainError, tokensOf } from "./vendors.ts";
 
-/** Decides a permission request. Undefined means that the turn ended first. */
-export type Permit = (toolCall: ToolCallUpdate) => Promise<boolean | undefined>;
+/** Decides a permission request. */
+export type Permit = (toolCall: ToolCallUpdate) => Promise<Decision>;
 
 /** `isPrompted` is false once the turn has ended. */
 type Prompted = { readonly sessionId: string; readonly updates: TurnUpdates; isPrompted: boolean };
@@ -63,13 +64,20 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     quietTimer = setTimeout(endBackgroundWork, context.timings.quietMs);
     listener?.busy(true);
   };
+  const cancelPrompt = (): void => {
+    if (current !== undefined) agent.notify("session/cancel", { sessionId: current.sessionId }).catch(() => closed);
+  };
+  const denials = relayDenials(cancelPrompt, () => isCancelled);
   const messages = pipeline(child.stdout.setEncoding("utf8"), messagesOnly(outputRecorder(transcript)), (error) => {
     if (error && !context.stopping.aborted) transcript.add("runner", `Cannot read its output: ${error.message}`);
   });
   const connection = client({ name: "cotal" })
     .onNotification("session/update", ({ params }) => receive(params))
     .onRequest("session/request_permission", async ({ params }) =>
-      selectOption(params, await permit(current?.updates.asked(params.toolCall) ?? params.toolCall)),
+      selectOption(
+        params,
+        await denials.decide(() => permit(current?.updates.asked(params.toolCall) ?? params.toolCall)),
+      ),
     )
     .connect(ndJsonStream(Writable.toWeb(child.stdin), Readable.toWeb(messages) as ReadableStream<Uint8Array>));
   const { agent } = connection;
@@ -130,7 +138,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     current = undefined;
     return open(sessionId);
   };
-  const prompt = recovering(context, store, first, { send, close, open: reopen, explain });
+  const prompt = recovering(context, store, first, { send: denials.sending(send), close, open: reopen, explain });
   return {
     prompt: (text) => {
       isCancelled = false;
@@ -138,7 +146,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     },
     cancel: () => {
       isCancelled = true;
-      if (current !== undefined) agent.notify("session/cancel", { sessionId: current.sessionId }).catch(() => closed);
+      cancelPrompt();
     },
     onBackground: (given) => void (listener = given),
   };

@@ -18,6 +18,9 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
   | { readonly ended: "with-error"; readonly message: string; readonly outage?: ConditionCode | undefined }
 );
 
+/** `allow` is undefined if the request was withdrawn. `note` is a line of a prompt, which says why it was denied. */
+export type Decision = { readonly allow: boolean | undefined; readonly note?: string };
+
 /** Receives what an agent does between turns, as when a command that it started in the background has finished. */
 export type BackgroundListener = {
   readonly busy: (isBusy: boolean) => void;

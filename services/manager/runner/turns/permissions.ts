@@ -1,12 +1,19 @@
 /**
- * Applies the persona's `permissions` to tool calls. Open requests appear in the runner's status. The manager turns
- * each into an approval for the agent's owner, and passes the answer to `decide`.
+ * Applies the persona's `permissionRules` and `permissions` to tool calls. Open requests appear in the runner's status.
+ * The manager turns each into an approval for the agent's owner, and passes the answer to `decide`.
  */
 import { randomUUID } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
-import { describeToolCall } from "./tool-call-text.ts";
+import type { Decision } from "../drivers/driver.ts";
+import { type ExactCommand, allowAlways, isAlwaysAllowed } from "./always.ts";
+import { denialLine } from "./prompts.ts";
+import { realPath } from "./rule-paths.ts";
+import { applyRules } from "./rules.ts";
+import type { Store } from "./store.ts";
+import { describeToolCall, headingOf } from "./tool-call-text.ts";
+import { type CallFacts, readToolCall } from "./tool-call.ts";
 
 const MAX_OPEN = 16;
 const MAX_TITLE_LENGTH = 2000;
@@ -14,58 +21,100 @@ const MAX_TITLE_LENGTH = 2000;
 const MAX_CALL_BYTES = 60_000;
 
 export type Permissions = {
-  /** Resolves with undefined if the request is withdrawn. */
-  readonly request: (toolCall: ToolCallUpdate) => Promise<boolean | undefined>;
+  readonly request: (toolCall: ToolCallUpdate) => Promise<Decision>;
   readonly decide: Commands["decide"];
   readonly withdrawAll: () => void;
 };
 
-export function createPermissions({ launch, status, transcript, timings }: RunnerContext): Permissions {
-  const open = new Map<
-    string,
-    { request: PermissionRequest; settle: (allow: boolean | undefined, how: string) => void }
-  >();
+type Shown = Omit<PermissionRequest, "id" | "expiresAt">;
+/** `name` is the call's title in the transcript. `exact` is set if the answer can be "always". */
+type Question = { readonly name: string; readonly shown: Shown; readonly exact: ExactCommand | undefined };
+type OpenRequest = Question & {
+  readonly request: PermissionRequest;
+  readonly settle: (decision: Decision, how: string) => void;
+};
+
+const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown)) <= MAX_CALL_BYTES;
+
+export function createPermissions(context: RunnerContext, store: Store): Permissions {
+  const { launch, status, transcript, timings } = context;
+  const { permissions: policy, permissionRules: rules = [] } = launch.persona;
+  const cwd = realPath("/", launch.cwd) ?? launch.cwd;
+  if (policy === "allow" && rules.some(({ decision }) => decision !== "allow")) {
+    status.warn("rules", "its permissionRules may not apply, because under permissions: allow it need not ask");
+  }
+  const open = new Map<string, OpenRequest>();
   const publish = (): void => {
     status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
   };
-  const ask = (title: string, detail: string): Promise<boolean | undefined> =>
+  const ask = (question: Question): Promise<Decision> =>
     new Promise((resolve) => {
-      const request = { id: randomUUID(), title, detail, expiresAt: Date.now() + timings.approvalMs };
-      const timer = setTimeout(() => settle(false, "Denied because nobody answered"), timings.approvalMs);
-      const settle = (allow: boolean | undefined, how: string): void => {
+      const request = { id: randomUUID(), ...question.shown, expiresAt: Date.now() + timings.approvalMs };
+      const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), timings.approvalMs);
+      const settle: OpenRequest["settle"] = (decision, how) => {
         clearTimeout(timer);
         open.delete(request.id);
-        transcript.add("permission", `${how}: ${title}`);
+        transcript.add("permission", `${how}: ${question.name}`);
         publish();
-        resolve(allow);
+        resolve(decision);
       };
-      open.set(request.id, { request, settle });
-      transcript.add("permission", `Waiting for approval (see cotal approvals): ${title}`);
+      open.set(request.id, { ...question, request, settle });
+      transcript.add("permission", `Waiting for approval (see cotal approvals): ${question.name}`);
       publish();
     });
   return {
     request: async (call) => {
-      const policy = launch.persona.permissions;
       const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
-      if (policy === "ask" && open.size < MAX_OPEN) {
-        const detail = describeToolCall(call, name, transcript);
-        if (detail !== undefined && Buffer.byteLength(JSON.stringify(name + detail)) <= MAX_CALL_BYTES)
-          return ask(name, detail);
-        transcript.add("permission", `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes: ${name}`);
-        return false;
-      }
-      const how = {
-        allow: "Allowed by the persona",
-        deny: "Denied by the persona",
-        ask: "Denied: too many open requests",
+      const decided = (allow: boolean, how: string): Decision => {
+        transcript.add("permission", `${how}: ${name}`);
+        return { allow };
       };
-      transcript.add("permission", `${how[policy]}: ${name}`);
-      return policy === "allow";
+      const facts = readToolCall(call, context.command.preset, cwd);
+      const ruled = applyRules(rules, facts, cwd);
+      if (ruled === "deny") return decided(false, "Denied by a rule");
+      if (ruled === "allow") return decided(true, "Allowed by a rule");
+      if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
+      if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
+      const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
+      if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
+      if (open.size >= MAX_OPEN) return decided(false, "Denied: too many open requests");
+
+      const title = headingOf(call, facts, name);
+      const detail = describeToolCall(call, facts, title, transcript);
+      if (detail === undefined || !fits({ title, detail })) {
+        return decided(false, `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes`);
+      }
+      const details =
+        facts.command === undefined
+          ? undefined
+          : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
+      return ask({
+        name,
+        exact,
+        shown: fits({ title, detail, details }) ? { title, detail, details } : { title, detail },
+      });
     },
-    decide: ({ id, allow, by }) =>
-      open.get(id)?.settle(allow, (allow ? "Approved" : "Denied") + (by === undefined ? "" : ` by ${by}`)),
+    decide: ({ id, allow, by, always, note = "" }) => {
+      const found = open.get(id);
+      if (found === undefined) return;
+      const { exact, name, settle } = found;
+      const who = by === undefined ? "" : ` by ${by}`;
+      if (!allow) {
+        if (note.trim() === "") return settle({ allow }, `Denied${who}`);
+        return settle({ allow, note: denialLine(name, by, note) }, `Denied${who} (${note})`);
+      }
+      if (always !== true) return settle({ allow }, `Approved${who}`);
+      if (exact === undefined) return settle({ allow }, `Approved${who}, only once, as it cannot be remembered`);
+      allowAlways(store, exact);
+      settle({ allow }, `Approved${who}, for good`);
+    },
     withdrawAll: () => {
-      for (const { settle } of open.values()) settle(undefined, "Withdrawn");
+      for (const { settle } of open.values()) settle({ allow: undefined }, "Withdrawn");
     },
   };
+}
+
+function exactCommand({ command, directory: given }: CallFacts, cwd: string): ExactCommand | undefined {
+  const directory = given === undefined ? undefined : realPath(cwd, given);
+  return command === undefined || directory === undefined ? undefined : { command, directory };
 }

@@ -22,6 +22,7 @@ export const Heading = {
   Reply: "A reply to you, which needs no answer:",
   Posts: "Channel posts, which need no answer. Use cotal_send if you have something to add:",
   Retry: "An earlier attempt at this was cut short. Check what is already done before you repeat it.",
+  Denied: "A person denied a tool call of yours, and gave a reason. Take it into account, and continue your work:",
 } as const;
 
 /** For a peer's reply to a question that the agent asked while it worked on a request from `requester`. */
@@ -38,6 +39,9 @@ export function workflowLine({ from, run, prompt, schema }: WorkflowTurn, proble
   const kind = schema === undefined ? "turn" : "ask";
   return jsonLine({ kind, from, run, text: prompt, schema, lastAttempt: problem });
 }
+
+export const denialLine = (call: string, from: string | undefined, note: string): string =>
+  jsonLine({ kind: "denial", from, call, text: note });
 
 /**
  * Agent programs replace `@path` in a prompt with that file, without asking. This writes `@` and the characters in

@@ -1,48 +1,86 @@
-/** Describes a tool call for the person who is asked to approve it. Only secrets and unchanged lines are left out. */
+/**
+ * Describes a tool call for the person who is asked to approve it. Only secrets, repetitions and unchanged lines are
+ * left out.
+ *
+ * Invariant: the start of each line after the heading is ours, so no text of the call can pose as another part. A
+ * command's lines start with `$ ` or `> `, a change's as in any diff, and other values are JSON after a label.
+ */
 import type { Diff, ToolCallUpdate } from "@agentclientprotocol/sdk";
-import { FILE_HEADERS_ONLY, createTwoFilesPatch } from "diff";
+import { structuredPatch } from "diff";
 import { isObject } from "../../../../shared/protocol/base/json.ts";
-import type { Transcript } from "../transcript.ts";
+import { at } from "../drivers/vendors.ts";
+import type { Redactor } from "../secrets/redact.ts";
+import { type CallFacts, diffsOf } from "./tool-call.ts";
 
 /** Bounds the time that comparing two texts takes. A change of this many lines is too large to show anyway. */
 const MAX_CHANGED_LINES = 4000;
 
-/** Returns undefined if a change is too large to compare. `name` is the title that is shown above the description. */
-export function describeToolCall(call: ToolCallUpdate, name: string, transcript: Transcript): string | undefined {
-  const { title, kind, locations, rawInput } = call;
-  const diffs = (call.content ?? []).filter((item) => item.type === "diff");
-  const others = (call.content ?? []).filter((item) => item.type !== "diff");
-  const patches = diffs.map(patchOf);
-  if (patches.includes(undefined)) return undefined;
-  const input = withoutTexts(rawInput, new Set(diffs.flatMap(({ oldText, newText }) => [oldText, newText])));
-  // The name is shortened and cleaned, and some agents put the command only in the title.
-  const fields = {
-    title: title === name ? undefined : title,
-    kind,
-    locations,
-    input: input ?? (others.length === 0 ? undefined : others),
-  };
-  const changes = patches.map((patch = "") => transcript.redactWords(patch).trimEnd());
-  // Codex reports only the paths of a very large change, or of a rename.
-  const unreported = (kind === "edit" && input === undefined ? (locations ?? []) : [])
-    .filter(({ path }) => diffs.every((diff) => diff.path !== path))
-    .map(({ path }) => `The agent did not report what it changes in ${JSON.stringify(path)}.`);
-  return [JSON.stringify(transcript.redactValue(fields)), ...changes, ...unreported].join("\n");
+/** The first line of an approval. `name` is the call's cleaned title, which the model may have chosen. */
+export function headingOf(call: ToolCallUpdate, { command }: CallFacts, name: string): string {
+  if (command !== undefined && call.title === command) return "Run a command";
+  return /^(?!File ")\p{L}[^\n]*$/u.test(name) ? name : JSON.stringify(name);
 }
 
-function patchOf({ path, oldText, newText }: Diff): string | undefined {
-  const options = { context: 3, maxEditLength: MAX_CHANGED_LINES, headerOptions: FILE_HEADERS_ONLY };
-  // Claude Code also sends no old text when it replaces an existing file.
-  const oldPath = typeof oldText === "string" ? path : "(replaces the file, if it exists)";
+/** Returns the lines below `heading`, or undefined if a change is too large to compare. */
+export function describeToolCall(
+  call: ToolCallUpdate,
+  { command }: CallFacts,
+  heading: string,
+  redactor: Redactor,
+): string | undefined {
+  const { title, kind, rawInput } = call;
+  const diffs = diffsOf(call);
+  const changes = diffs.map((diff) => describeChange(diff, redactor));
+  if (changes.includes(undefined)) return undefined;
+  const shown = new Set(diffs.flatMap(({ path, oldText, newText }) => [path, oldText, newText]));
+  const input = without(rawInput, (name, value) =>
+    name === "command" ? value === command : typeof value === "string" && shown.has(value),
+  );
+  const values = isObject(rawInput) ? Object.values(rawInput) : [];
+  const content = (call.content ?? [])
+    .filter(({ type }) => type === "content")
+    .map((item) => at(item, "content", "text") ?? item)
+    .filter((item) => !values.includes(item));
+  const paths = (call.locations ?? []).map(({ path }) => path).filter((path) => diffs.every((d) => d.path !== path));
+  const isKindShown = kind === "execute" ? command !== undefined : kind === "edit" && diffs.length > 0;
+  const field = (label: string, value: unknown): string[] =>
+    value === undefined || value === null ? [] : [`${label}: ${JSON.stringify(redactor.redactValue(value))}`];
+  // Codex reports only the paths of a very large change, or of a rename.
+  const unreported = kind === "edit" && rawInput === undefined ? paths : [];
+  return [
+    ...(command === undefined ? [] : [`$ ${redactor.redactWords(command).replaceAll("\n", "\n> ")}`]),
+    // The heading is shortened and cleaned, and some agents put the command only in the title.
+    ...field("Title", title === heading || title === command ? undefined : title),
+    ...field("Kind", isKindShown ? undefined : kind),
+    ...paths.flatMap((path) => field("Path", path)),
+    ...field("Input", input),
+    ...content.flatMap((item) => field("Text", item)),
+    ...changes,
+    ...unreported.map((path) => `The agent did not report what it changes in ${JSON.stringify(path)}.`),
+  ].join("\n");
+}
+
+/** Returns the file's name and the hunks of its diff, or undefined if the change is too large to compare. */
+export function describeChange(diff: Diff, { redactWords }: Redactor): string | undefined {
+  const { path, oldText, newText } = diff;
   // Some agents send only the part of a line that changes, which the patch would mark as the end of the file.
   const end = typeof oldText === "string" && !oldText.endsWith("\n") && !newText.endsWith("\n") ? "\n" : "";
-  return createTwoFilesPatch(oldPath, path, (oldText ?? "") + end, newText + end, undefined, undefined, options);
+  const options = { context: 3, maxEditLength: MAX_CHANGED_LINES };
+  const patch = structuredPatch("", "", (oldText ?? "") + end, newText + end, undefined, undefined, options);
+  if (patch === undefined) return undefined;
+  // Claude Code also sends no old text when it replaces an existing file.
+  const written = typeof oldText === "string" ? "" : " (replaces the file, if it exists)";
+  const hunks = patch.hunks.flatMap(({ oldStart, oldLines, newStart, newLines, lines }) => [
+    `@@ -${oldStart},${oldLines} +${newStart},${newLines} @@`,
+    ...lines,
+  ]);
+  const heading = `File ${JSON.stringify(path)}${at(diff, "_meta", "kind") === "delete" ? " (deleted)" : written}`;
+  return redactWords([heading, ...hunks].join("\n"));
 }
 
-/** Removes the fields that repeat a text which a diff shows. */
-function withoutTexts(input: unknown, texts: ReadonlySet<unknown>): unknown {
+/** Removes the fields that are shown elsewhere. Returns undefined if none remain. */
+function without(input: unknown, isShown: (name: string, value: unknown) => boolean): unknown {
   if (!isObject(input)) return input;
-  return Object.fromEntries(
-    Object.entries(input).filter(([, value]) => typeof value !== "string" || !texts.has(value)),
-  );
+  const rest = Object.entries(input).filter(([name, value]) => !isShown(name, value));
+  return rest.length === 0 ? undefined : Object.fromEntries(rest);
 }

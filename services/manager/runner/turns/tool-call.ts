@@ -1,0 +1,80 @@
+/** Reads what a tool call would do. Each agent program reports that differently, and some leave parts out. */
+import type { Diff, ToolCallUpdate, ToolKind } from "@agentclientprotocol/sdk";
+import type { PresetName } from "../../../../shared/agents/persona.ts";
+import { isObject } from "../../../../shared/protocol/base/json.ts";
+import { at } from "../drivers/vendors.ts";
+
+export type CallFacts = {
+  readonly kind: ToolKind;
+  /** The text that a shell would run. */
+  readonly command?: string | undefined;
+  /** Where the command runs. Undefined if that is not known, or if the call asks for more than to run the command. */
+  readonly directory?: string | undefined;
+  readonly paths: readonly string[];
+  /** Whether the call may change a file that is not in `paths`. */
+  readonly hidesPaths?: boolean;
+  /** Whether it removes a file, which some programs report as an edit. */
+  readonly deletes?: boolean;
+};
+
+const DIRECTORY_FIELDS = new Set(["cwd", "directory", "workdir", "dir_path"]);
+/** Fields that change neither what a command does nor what it may do. */
+const PLAIN_FIELDS = new Set(["command", "description", "timeout", "run_in_background", "is_background"]);
+const PATH_FIELD = /^(?:(?:\w*_)?(?:file_?)?paths?|(?:old|new|move)Path|source|destination|target|from|to)$/i;
+
+/** Claude Code otherwise stays in the directory of its last `cd`, and its requests do not say which that is. */
+export const fixedDirectoryEnvironment = (preset: PresetName): Record<string, string> =>
+  preset === "claude" ? { CLAUDE_BASH_MAINTAIN_PROJECT_WORKING_DIR: "1" } : {};
+
+export const diffsOf = ({ content }: ToolCallUpdate): Diff[] => (content ?? []).filter((item) => item.type === "diff");
+
+export const textsOf = ({ content }: ToolCallUpdate): string[] =>
+  (content ?? []).flatMap((item) => (item.type === "content" && item.content.type === "text" ? item.content.text : []));
+
+/** `cwd` is the agent's working directory, with links resolved. */
+export function readToolCall(call: ToolCallUpdate, preset: PresetName, cwd: string): CallFacts {
+  const input = isObject(call.rawInput) ? call.rawInput : {};
+  // Codex labels a command by what it seems to do, such as `read`.
+  const kind = preset === "codex" && "command" in input ? "execute" : (call.kind ?? "other");
+  const diffs = diffsOf(call);
+  const located = new Set(call.locations?.map(({ path }) => path));
+  const changed = new Set(diffs.map(({ path }) => path));
+  const named = Object.entries(input).flatMap(([name, value]) => (PATH_FIELD.test(name) ? value : []));
+  const paths = [...new Set([...located, ...changed, ...named.filter((value) => typeof value === "string")])];
+  if (kind === "execute") {
+    return { kind, paths, ...(preset === "gemini" ? geminiCommand(call, cwd) : commandIn(call, input, preset, cwd)) };
+  }
+  // Codex names the target of a move only in its diff, which it leaves out if that is very large.
+  const lacksDiff = preset === "codex" && kind === "edit" && changed.size < located.size;
+  return {
+    kind,
+    paths,
+    hidesPaths: lacksDiff || (kind === "move" && paths.length < 2),
+    deletes: diffs.some((diff) => at(diff, "_meta", "kind") === "delete"),
+  };
+}
+
+type Command = Pick<CallFacts, "command" | "directory">;
+
+function commandIn(call: ToolCallUpdate, input: Record<string, unknown>, preset: PresetName, cwd: string): Command {
+  const { command } = input;
+  if (typeof command !== "string") return {};
+  const given = Object.entries(input).filter(([, value]) => value !== false && value !== null && value !== "");
+  const [other, ...more] = given.filter(([name]) => !PLAIN_FIELDS.has(name));
+  // Codex describes a request for network access in text.
+  if (more.length > 0 || (preset === "codex" && textsOf(call).length > 0)) return { command };
+  if (other === undefined) return { command, directory: cwd };
+  const [name, value] = other;
+  return { command, directory: DIRECTORY_FIELDS.has(name) && typeof value === "string" ? value : undefined };
+}
+
+/**
+ * Gemini CLI sends no input. The title of its shell tool is the command itself, and the text starts with the directory.
+ * A directory that the model chose cannot be told apart from the model's description, which follows it.
+ */
+function geminiCommand(call: ToolCallUpdate, cwd: string): Command {
+  const [text = ""] = textsOf(call);
+  if (!call.toolCallId.startsWith("run_shell_command") || !/^\[(?:in|current working directory) /.test(text)) return {};
+  const directory = text.startsWith(`[current working directory ${cwd}]`) ? cwd : undefined;
+  return { command: call.title ?? undefined, directory };
+}

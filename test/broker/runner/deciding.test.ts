@@ -1,0 +1,111 @@
+/** Rules, "always" and the reason for a denial, with real runners. The test plays the agent. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
+import { type TestSpace, startSpace } from "../../support/space.ts";
+
+let space: TestSpace;
+let runners: Runners;
+let agent: TestAgent;
+let turns = 0;
+
+beforeAll(async () => {
+  space = await startSpace();
+  runners = runnersOf(space);
+  agent = await runners.start("main", { permissionRules: [{ decision: "ask", command: "deploy" }] });
+});
+afterAll(async () => {
+  await runners.stopAll();
+  await space.stop();
+});
+
+const run = (command: string, more = {}) => ({ kind: "execute", title: command, rawInput: { command, ...more } });
+
+async function workflowTurn(of = agent) {
+  const result = of.runner.call("turn", { id: `${(turns += 1)}`, from: `${OWNER}.ann`, prompt: "work" });
+  return { result, ...(await of.nextTurn()) };
+}
+
+/** Answers the oldest of `count` open requests, and returns it. */
+async function answer(decision: { allow: boolean; always?: boolean; note?: string }, count = 1, of = agent) {
+  await expect.poll(() => of.runner.status().permissions).toHaveLength(count);
+  const [request] = of.runner.status().permissions;
+  await of.runner.call("decide", { id: request.id, by: "ann", ...decision });
+  await expect.poll(() => of.runner.status().permissions).toHaveLength(count - 1);
+  return request;
+}
+
+async function restart() {
+  await agent.runner.stop();
+  await agent.restart();
+}
+
+test("rules decide before permissions does", async () => {
+  const permissionRules = [
+    { decision: "allow", command: "npm test" },
+    { decision: "ask", tool: "fetch" },
+  ] as const;
+  const strict = await runners.start("strict", { permissions: "deny", permissionRules: [...permissionRules] });
+  const turn = await workflowTurn(strict);
+  expect(await turn.askPermission(run("npm test"))).toBe("allow_once");
+  expect(await turn.askPermission(run("npm test; rm -rf ."))).toBe("reject_once");
+  // The directory is in the announcement of the call, and not in the request.
+  turn.update({ sessionUpdate: "tool_call", toolCallId: "2", ...run("npm test", { workdir: "/" }) });
+  await expect.poll(() => strict.log()).toMatch(/^npm test$/m);
+  expect(await turn.askPermission({ toolCallId: "2", ...run("npm test") })).toBe("reject_once");
+  const fetched = turn.askPermission({ kind: "fetch" });
+  await answer({ allow: true }, 1, strict);
+  expect(await fetched).toBe("allow_once");
+  turn.end("Done");
+  await turn.result;
+});
+
+test("always covers one exact command, after a restart too, and stores no secret", async () => {
+  const command = "API_KEY=hunter2hunter2 npm test";
+  const first = await workflowTurn();
+  const asked = first.askPermission(run(command));
+  const { details } = await answer({ allow: true, always: true });
+  expect(details).toEqual({ command: expect.stringMatching(/^API_KEY=(?!hunter).* npm test$/) });
+  expect(await asked).toBe("allow_once");
+  first.end("Done");
+  await first.result;
+  await restart();
+  expect(readFileSync(join(agent.dir, "turns.json"), "utf8") + agent.log()).not.toContain("hunter2");
+
+  const turn = await workflowTurn();
+  expect(await turn.askPermission(run(command))).toBe("allow_once");
+  for (const other of [run(`${command}; rm -rf .`), run(command.replace("2h", "3h")), run(command, { cwd: "/" })]) {
+    const decided = turn.askPermission(other);
+    await answer({ allow: false, always: true });
+    expect(await decided).toBe("reject_once");
+  }
+  for (const once of [run("deploy"), run("deploy"), run("a", { env: "B=1" }), run("a", { env: "B=1" })]) {
+    const decided = turn.askPermission(once);
+    expect((await answer({ allow: true, always: true })).details.once).toBe(true);
+    expect(await decided).toBe("allow_once");
+  }
+  turn.end("Done");
+  await turn.result;
+});
+
+test("reasons for denials reach the model in the same turn, once no request is open", async () => {
+  const turn = await workflowTurn();
+  const decided = [turn.askPermission(run("make")), turn.askPermission(run("make all"))];
+  await answer({ allow: false, note: "See @notes" }, 2);
+  await answer({ allow: false, note: "Use npm" });
+  expect(await Promise.all(decided)).toEqual(["reject_once", "reject_once"]);
+  const next = await agent.nextTurn();
+  expect(next.text).toMatch(/"call":"make","text":"See \\u0040notes".*\n.*"call":"make all","text":"Use npm"/);
+  next.end("I used npm");
+  expect(await turn.result).toMatchObject({ status: "done", note: "I used npm" });
+});
+
+test("a denial without a reason starts no other prompt", async () => {
+  const turn = await workflowTurn();
+  const decided = turn.askPermission(run("make"));
+  await answer({ allow: false, note: " " });
+  await decided;
+  turn.respond({ stopReason: "cancelled" });
+  expect(await turn.result).toMatchObject({ status: "blocked" });
+});
