@@ -161,11 +161,10 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     ms,
     steps: steps.flatMap((event) => (event.kind === "step" ? [{ step: event.step, ms: event.ms }] : [])),
   };
-  const targetFlags = [
-    // Compare with the default that applies without COTAL_STATE, because another terminal may not have it set.
-    ...(state === defaultState({ ...process.env, COTAL_STATE: "" }) ? [] : ["--state", shellQuote(state)]),
-    ...(isDefault ? [] : ["--space", space]),
-  ];
+  // Compare with the default that applies without COTAL_STATE, because another terminal may not have it set.
+  const stateFlags = state === defaultState({ ...process.env, COTAL_STATE: "" }) ? [] : ["--state", shellQuote(state)];
+  const targetFlags = [...stateFlags, ...(isDefault ? [] : ["--space", space])];
+  const down = out.style("cyan", [ownCommand(), "down", ...stateFlags].join(" "));
   const commandLine = (...words: string[]): string =>
     out.style("cyan", [ownCommand(), ...words, ...targetFlags].join(" "));
   // `joinRunning` reports a start-up time of 0.
@@ -186,7 +185,7 @@ function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[
     `auth     ${auth}`,
     `state    ${state}`,
     `console  ${commandLine(auth === "user" ? "console" : "console --as alice")}`,
-    detached ? `stop     ${commandLine("down")}` : `stop     Ctrl-C here`,
+    detached ? `stop     ${down}${isDefault ? "" : " (stops every space)"}` : `stop     Ctrl-C here`,
     "",
   );
   if (project === undefined) return;

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { servesSpace } from "../../launcher/readyz.ts";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { DAEMONS, daemonsFor } from "../../shared/trust/daemons.ts";
 import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
 import { checkLocalExchange } from "../auth/sign-in.ts";
@@ -22,17 +21,26 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
   // A space with sign-in is not usable until its token exchange responds too.
   if (auth === "user") await retry(() => checkLocalExchange(target), { isRetryable: () => true });
   if (runningPlane(target.state)?.server === target.server) {
-    await retry(() => assertLocalDaemonsServe(target, auth));
+    await retry(() => assertLocalDaemonsServe(target, daemonsFor(auth)));
   } else {
     await waitBrieflyForDelivery(target);
   }
   return reply;
 }
 
-async function assertLocalDaemonsServe({ state, space }: Target, auth: AuthMode): Promise<void> {
+/** `cotal up` is ready a moment before its manager is. Does nothing if this machine's launcher runs no manager. */
+export async function waitForLocalManager(target: Target): Promise<void> {
+  if (runningPlane(target.state)?.server !== target.server) return;
+  await retry(() => assertLocalDaemonsServe(target, ["manager"]), { timeoutMs: USUAL_WAIT_MS });
+}
+
+async function assertLocalDaemonsServe(
+  { state, space }: Target,
+  daemons: ReturnType<typeof daemonsFor>,
+): Promise<void> {
   const plane = runningPlane(state);
   if (plane === undefined) throw notRunningError(state);
-  for (const daemon of daemonsFor(auth).filter((name) => plane.daemons?.includes(name))) {
+  for (const daemon of daemons.filter((name) => plane.daemons?.includes(name))) {
     const port = plane.children.find(({ name }) => name === daemon)?.health;
     if (port !== undefined && (await servesSpace(port, space))) continue;
     throw new CotalError(

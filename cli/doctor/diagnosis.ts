@@ -33,6 +33,7 @@ import {
   userCredentials,
 } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
+import { waitForLocalManager } from "../connection/wait-for-space.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
 import { type OwnAgents, checkOwnAgents } from "./own-agents.ts";
@@ -80,10 +81,13 @@ export async function diagnose(
       checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) }));
   const agents: Check = {
     name: "agents",
-    run: async (at) =>
-      credentials === undefined
+    run: async (at) => {
+      // A manager that has not registered yet would be taken for no manager, and nothing would be checked.
+      await waitForLocalManager(at);
+      return credentials === undefined
         ? withClient(at, operatorCredentials(at), (client) => managerFindings(client, checkOwn))
-        : ((await checkOwn?.())?.findings ?? []),
+        : ((await checkOwn?.())?.findings ?? []);
+    },
   };
   const checks = [
     ...(local ? [BINARY, PROCESSES] : []),

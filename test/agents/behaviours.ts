@@ -1,6 +1,7 @@
 /** What the manual promises of every agent program, as tests that run against a real one. */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
 import type { PresetName } from "../../shared/agents/persona.ts";
@@ -183,6 +184,8 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       await agent.work({ say: "I will remember MANGO" });
       const inner = await descendantsOf(agent.runner.status().program.pid);
       for (const { pid, command } of inner) if (!command.includes("bridge/main")) process.kill(pid, "SIGKILL");
+      // Claude's adapter forgets a conversation if it notices the exit before the next prompt.
+      await sleep(2000);
       // A manager does this if the program exits too.
       const restartIfStopped = () => agent.runner.status().state === "stopped" && agent.restart();
       await agent.send(recall("MANGO"));

@@ -3,8 +3,9 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { describeBehaviours, made, recall } from "./behaviours.ts";
-import { CODEX_CONFIG, writeFiles } from "./offline-machine.ts";
+import { CODEX_CONFIG, MODEL_URL, writeFiles } from "./offline-machine.ts";
 import { PERMISSIVE_SETTINGS } from "./permissive-settings.ts";
+import { PATIENCE } from "./real-agents.ts";
 
 describeBehaviours("codex", (agents) => {
   const inHome = (file: string): string => join(agents().machine.home, ".codex", file);
@@ -29,6 +30,14 @@ describeBehaviours("codex", (agents) => {
     expect(await agent.workflowTurn(`Use $private now. ${word}`)).toMatchObject({ note: "remembers: false" });
     await agent.runner.stop();
     expect(made(agent)).toEqual([]);
+  });
+
+  test("it pauses if its provider cannot be reached", async () => {
+    writeFiles(inHome(""), { "config.toml": CODEX_CONFIG.replace(MODEL_URL, "http://127.0.0.1:9") });
+    const agent = await agents().start("unreachable", { permissions: "ask" });
+    await agent.send({ say: "Hello" });
+    await expect.poll(() => agent.runner.status().reason ?? agent.log(), PATIENCE).toContain("provider error (server)");
+    await agent.runner.stop();
   });
 
   test.each([

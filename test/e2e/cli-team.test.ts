@@ -1,9 +1,10 @@
 /** `cotal init` and `cotal team`, with a real manager and the scripted agent. */
-import { appendFileSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { type TestPlane, cli, startPlane, withDaemons } from "../support/cli.ts";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { freePort } from "../support/nats-server.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-"));
 const file = join(folder, "cotal.yaml");
@@ -49,4 +50,25 @@ test("a changed agent is replaced and a removed one is stopped", async () => {
   expect(await team("up")).toEqual({ coder: "replace", reviewer: "stop" });
   expect(await team("down")).toEqual({ coder: "stop" });
   expect(await plane.json("ps")).toEqual([]);
+});
+
+test("doctor checks the personas although the manager has only just been started", async () => {
+  const personas = join(folder, "fresh");
+  mkdirSync(personas);
+  writeFileSync(join(personas, "lost.md"), "---\ncommand: [no-such-agent]\n---\n");
+  const state = join(folder, "state");
+  const fresh = planeOn(state, await freePort());
+  onTestFinished(() => fresh.run("down"));
+  await cli([
+    "up",
+    "--detach",
+    "--state",
+    state,
+    "--port",
+    `${fresh.port}`,
+    "--personas",
+    personas,
+    withDaemons("manager"),
+  ]);
+  expect((await cli(["doctor", "--state", state])).out).toMatch(/error personas: lost: .*no-such-agent was not found/);
 });

@@ -18,7 +18,7 @@ import {
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode, badRequest } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded, waiting } from "./effect.ts";
@@ -69,7 +69,10 @@ export const spawn: Effect<"spawn"> = {
     const { persona, worktree, role } = request.input;
     const args = SpawnArgs.safeParse(spawnArgs(run, request));
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
-    await adoptWorktree(run, worktree);
+    // A worktree that an earlier release created cannot be adopted, so the fork gets a new one, as it did then.
+    await adoptWorktree(run, worktree).catch((thrown: unknown) => {
+      if (toCotalError(thrown).code !== ErrorCode.NotFound) throw thrown;
+    });
     const goal = await advanceGoal(run, { ...request, endpoint }, "spawn", args.data);
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };

@@ -16,6 +16,8 @@ test.each([
   "DB_PASSWORD='«correct horse battery»' ./migrate",
   "PGPASSWORD='«p@$$w&rd(!»' psql",
   "bash -lc 'API_KEY=«abc» make deploy'",
+  "OPENAI_API_KEY=$'«abc»' node x",
+  "echo «abc» | docker login --password-stdin; gh secret set FOO --body «abc»",
   "docker run --rm -e DB_PASS=«abc» image",
   "cli --api-key «abc» --token=«x» --password «x» --verbose",
   'cli --client-secret "«two words»" run',

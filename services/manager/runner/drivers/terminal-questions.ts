@@ -24,6 +24,7 @@ const EXPLICIT = [
   /\b(?:y(?:es)? ?[/|,] ?no?|no? ?[/|] ?y(?:es)?|y(?:es)? or no?)\b[^\s\])]*[\])]*(?: ?[[(][^\])]*[\])])?[\s?:>›»]*$/i,
   /\(Y\)es\b.*\(N\)o\b[^:]*:?$|\[Y\] ?(?:es|Yes)\b.*\[N\] ?(?:o|No)\b/i,
   /\? *[[(](?:y|n|yes|no)[\])][\s:]*$/i,
+  /(?:^|[.!:] )(?:are you sure|really|continue|proceed|overwrite|delete|remove|(?:do you (?:really )?want|ok(?:ay)?) to)\b[^?]*\?$/i,
   /\b(?:press|hit) (?:the )?[<["']?(?:enter|return|any key)\b[>\]"']?(?: key)?(?: to (?!send|submit)| when | or |[\s.…:]*$)/i,
   /\b(?:password|passphrase|passcode|pin)\b[^:]*:$/i,
 ];

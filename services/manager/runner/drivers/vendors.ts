@@ -15,7 +15,7 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   [
     "server",
     /^50[024]$/,
-    /internal server error|bad gateway|gateway time-?out|fetch failed|connection error|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
+    /internal server error|bad gateway|gateway time-?out|fetch failed|connection (?:error|failed)|error sending request|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
   ],
 ];
 const HTTP_STATUS = /(?:status|code|error|http|details)\W{1,6}([45]\d\d)\b/i;

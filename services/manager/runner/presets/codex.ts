@@ -24,8 +24,6 @@ import {
 } from "./preset.ts";
 
 const ASKING_MODE = "read-only";
-/** Otherwise Codex waits for an unreachable provider for ever, and appears to be working. */
-const REPORT_OUTAGES = ["-c", "features.unbounded_connection_retries=false"];
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const LAUNCHER = '#!/bin/sh\nexec "$COTAL_CODEX_NODE" "$COTAL_CODEX_PROXY" "$@"\n';
 
@@ -75,7 +73,7 @@ function proxyEnvironment(context: PresetContext): Environment {
     throw cannotEnforce(persona, `Codex would trust ${settings}, and CODEX_PATH is not set`);
   }
   const proxy: ProxySettings = {
-    command: [...command, ...REPORT_OUTAGES, ...(usesKey ? KEY_IN_MEMORY : [])],
+    command: usesKey ? [...command, ...KEY_IN_MEMORY] : command,
     untrusted: settings === undefined ? [] : directories,
   };
   const launcher = write("codex", LAUNCHER);

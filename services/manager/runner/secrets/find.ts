@@ -21,7 +21,7 @@ export type Span = readonly [start: number, end: number];
 /** The characters of an unquoted value. None of them ends a word or is expanded by a shell. */
 const PLAIN = String.raw`[^\s\p{C}"'\x60\\$;|&<>()[\]{}*?,]`;
 const UNQUOTED = new RegExp(`${PLAIN}+`, "uy");
-const QUOTED = /(\\{0,8}["'])((?:(?!\1)[^\n])*)\1/y;
+const QUOTED = /(\$(?=')|)(\\{0,8}["'])((?:(?!\2)[^\n])*)\2/y;
 const NAME = /(?<![\w.-])[\w.-]{3,80}(?![\w.-])/g;
 /** What joins a name to its value: an assignment, a field, the next element of an array, or the next argument. */
 const JOINER =
@@ -44,11 +44,13 @@ const FORMATS = [
   /(?:https?|nats|tls|wss?):\/\/([\w.~%+=-]{8,4096})(?::x-oauth-basic|:)?@/dg,
   /<(?:password|secret|token|api_?key)>([^\s<>$`;|&()]{1,4096})<\//dgi,
 ];
-/** Short options that take a password only in certain programs. Each match ends where the password starts. */
+/** Options and pipes that take a password only in certain programs. Each match ends where the password starts. */
 const OPTIONS = [
   /\b(?:curl|https?)\b[^\n;|&]{0,400}?\s(?:-[a-zA-Z]{0,4}[uU]|--(?:proxy-)?user|--auth)[ =]?["']?[\w.@+-]{0,256}:/g,
   /\b(?:mysql\w{0,8}|mariadb)\b[^\n;|&]{0,400}?\s-p(?!\s)/g,
   /\b(?:sshpass|login|mongosh)\b[^\n;|&]{0,400}?\s-p ?/g,
+  /\bgh secret set\b[^\n;|&]{0,400}?\s(?:--body[ =]|-b ?)/g,
+  /\b(?:echo(?: -n)?|printf(?: ["']?%s["']?)?) (?=\S{1,4096} ?\|[^\n;|&]{0,400}?(?:--password-stdin|--with-(?:token|api-key)|secret (?:set|put)))/g,
   /\bredis-cli\b[^\n;|&]{0,400}?\s-a /g,
 ];
 const PRIVATE_KEY = /PRIVATE KEY-----(?:(?:\r?\n[ \t+-]{0,16}|\\n)[A-Za-z\d+/=]{1,4096}){1,200}/g;
@@ -151,8 +153,8 @@ function readValue(
   shell: Shell,
   isAssignment: boolean,
 ): { start: number; value: string; isQuoted: boolean } {
-  const [, quote = "", content = ""] = matchAt(QUOTED, text, at) ?? [];
-  const start = at + quote.length;
+  const [, dollar = "", quote = "", content = ""] = matchAt(QUOTED, text, at) ?? [];
+  const start = at + dollar.length + quote.length;
   const isLiteral = isAssignment && shell.openingQuotes.has(at);
   // The quote may really close an earlier string, or the program may parse its arguments again.
   const hasSyntax = /[;|&<>()"'\\]|^\s|\s$/.test(content) || (/[\s$*]/.test(content) && shell.isSplit(at));

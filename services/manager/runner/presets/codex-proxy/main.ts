@@ -6,7 +6,7 @@ import { pipeline } from "node:stream/promises";
 import { splitLines } from "../../../../../shared/async/split-lines.ts";
 import type { ProxySettings } from "./settings.ts";
 
-type Request = { params?: { ephemeral?: boolean; config?: { projects?: object } } };
+type Request = { params?: { ephemeral?: boolean; config?: { projects?: object; features?: object } } };
 
 const { command, untrusted } = JSON.parse(process.env["COTAL_CODEX_SETTINGS"] ?? "") as ProxySettings;
 const [file = "", ...args] = command;
@@ -29,7 +29,9 @@ function changed(line: string): string {
   // Codex answers an unknown method with an error, and the adapter then does without a title.
   if (ephemeral === true) return JSON.stringify({ ...request, method: "cotal/refused" });
   if (config?.projects === undefined) return line;
-  Object.assign(config, { projects: { ...config.projects, ...projects } }, projectInstructions());
+  // Otherwise Codex waits for an unreachable provider for ever, and appears to be working.
+  const features = { ...config.features, unbounded_connection_retries: false };
+  Object.assign(config, { features, projects: { ...config.projects, ...projects } }, projectInstructions());
   return JSON.stringify(request);
 }
 
