@@ -35,6 +35,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   "Run a team of agents": [
     {
+      name: "do",
+      summary: "Have agents code, test, review and land a task",
+      load: async () => (await import("./commands/do.ts")).registerDo,
+    },
+    {
       name: "init",
       summary: "Write an example team and workflow",
       load: async () => (await import("./commands/init.ts")).registerInit,

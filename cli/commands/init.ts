@@ -1,4 +1,4 @@
-/** `cotal init`: writes a small working team and a review workflow. It never overwrites a file. */
+/** `cotal init`: writes a small working team and two workflows. It never overwrites a file. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
@@ -47,7 +47,7 @@ export function registerInit(program: Command): void {
   const presets = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
   const command = program
     .command("init [directory]")
-    .description("Write a team of two agents and a review workflow. Existing files are kept.")
+    .description("Write a team of two agents, a review workflow and the workflow of cotal do. Existing files are kept.")
     .addOption(new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(presets));
   handle<InitOptions>(command, init);
 }
@@ -63,6 +63,7 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
     [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
     [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
     "review.js": readFileSync(assetPath("examples/workflows/review.js"), "utf8"),
+    "do.js": readFileSync(assetPath("examples/workflows/do.js"), "utf8"),
   };
   const created: string[] = [];
   const kept: string[] = [];

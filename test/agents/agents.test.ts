@@ -2,6 +2,7 @@
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { startOfflineMachine } from "./offline-machine.ts";
 import { type Sandbox, createSandbox } from "./sandbox.ts";
+import { doTask } from "./do-task.ts";
 import { fixFailingTest } from "./fix-failing-test.ts";
 
 let sandbox: Sandbox;
@@ -53,4 +54,22 @@ test("a Claude coder and a Codex reviewer fix a failing test under permissions: 
     agents: ["coder claude", "reviewer codex"],
   });
   expect(outcomes).toEqual([outcome("shop", "+"), outcome("blog", "*")]);
+}, 600_000);
+
+test("cotal do takes a failing test to a commit on main, with a Claude coder and a Codex reviewer", async () => {
+  const machine = await startOfflineMachine(sandbox.programs);
+  onTestFinished(machine.remove);
+  expect(await doTask(machine, sandbox.cotal)).toEqual({
+    // The edit needs no approval.
+    questions: [
+      expect.stringMatching(/waiting for your approval[^]*node add\.test\.js/),
+      expect.stringMatching(
+        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Review: approved. It adds/,
+      ),
+    ] as unknown[],
+    exitCode: 0,
+    test: { before: 1, after: 0 },
+    commits: "Make the test pass\nFirst commit",
+    uncommitted: "",
+  });
 }, 600_000);

@@ -27,7 +27,7 @@ test("check reports each file, and fails if any has errors", async () => {
   expect(code).toBe(1);
   expect(out).toContain(`${bad}:2:1: error L2013`);
   expect(out).toContain("bad.js has 2 errors.");
-  expect(out.match(/ is valid\./g)).toHaveLength(3);
+  expect(out.match(/ is valid\./g)).toHaveLength(4);
 });
 
 test("F2.16 the review example loops until the review passes, on a virtual clock", async () => {

@@ -3,6 +3,7 @@
  *
  * - `sh` must exit with code 0. If it ends in `# keeps running`, it must print `Ready` and exit cleanly on Ctrl-C.
  *   If it ends in `# waits for your answer`, it must start a run that reaches a checkpoint. `RUN` is that run's id.
+ *   If it ends in `# press y`, it runs on a terminal, where that key answers its question.
  * - `js` is saved under the name in its first line, and a later `sh` block must run it.
  * - `text` lists lines that the preceding block must print. `…` matches anything.
  * - `json` and `markdown` (a persona) illustrate a format and must parse.
@@ -19,6 +20,7 @@ import { codeBlocks, commandsOf } from "../support/documented.ts";
 import { freePort } from "../support/nats-server.ts";
 import { printed } from "../support/printed.ts";
 import { programFile } from "../support/programs.ts";
+import { startTerminal } from "../support/terminal.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const PAGES = globSync(["README.md", "docs/guides/*.md"], { cwd: ROOT }).filter((page) => codeBlocks(page).length > 0);
@@ -89,7 +91,16 @@ async function createProject(needsAllDaemons: boolean) {
       expectSuccess: async () => expect((await child).exitCode, `${commands}\n${output}`).toBe(0),
     };
   }
-  return { directory, plane, shell };
+
+  async function pressY(script: string): Promise<string> {
+    const options = { cwd: directory, env: { ...process.env, ...env, COTAL_SERVER: "" } };
+    const terminal = startTerminal(["bash", "-c", `${NPX}\n${script}`], options);
+    onTestFinished(terminal.kill);
+    await terminal.answer("y");
+    expect([await terminal.exitCode(), terminal.screen()]).toEqual([0, expect.anything()]);
+    return terminal.screen();
+  }
+  return { directory, plane, shell, pressY };
 }
 
 function expectLines(output: string, expected: string): void {
@@ -103,8 +114,8 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
   const blocks = codeBlocks(page);
   const scripts = blocks.flatMap(({ language, text }) => (language === "sh" ? [runnable(text)] : []));
   expect(scripts.join("")).not.toBe("");
-  const { directory, plane, shell } = await createProject(
-    /cotal (?:init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
+  const { directory, plane, shell, pressY } = await createProject(
+    /cotal (?:do|init|spawn|run|serving|pool|console)/.test(scripts.join("\n")),
   );
   if (!/cotal up|npm start/.test(scripts.join("\n"))) await shell("npx cotal up --detach").expectSuccess();
 
@@ -122,6 +133,10 @@ test.each(PAGES)("the examples in %s work", { timeout: 180_000 }, async (page) =
       const program = shell(`exec ${script.replace(/^npx cotal/, 'node "$CLI"')}`);
       background.push(program);
       return program.expectOutput("Ready");
+    }
+    if (script.endsWith("# press y")) {
+      output = await pressY(script);
+      return;
     }
     if (script.endsWith("# waits for your answer")) {
       const run = shell(script);

@@ -1,9 +1,10 @@
 /** Says what is holding up a run's agents. Without it, a run whose agent waits for an approval would look hung. */
 import { agentsOf } from "../../../shared/client/agents/agents.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
+import { type Approval, approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import type { Session } from "../../../shared/client/session/types.ts";
 import type { AgentInfo } from "../../../shared/protocol/api/manager-shapes.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import type { RunStep } from "../../../shared/protocol/run/shapes.ts";
 import type { Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";
@@ -11,18 +12,21 @@ import { indented, oneLine } from "../../output/text.ts";
 export const waitsForAgent = ({ kind, state }: RunStep): boolean =>
   state === "pending" && (kind === "turn" || kind === "ask");
 
+export const isRequestOf = ({ name, owner }: AgentInfo, { endpoint, approval }: Approval): boolean =>
+  endpoint === EndpointName.Manager && approval.source === `agent ${name}` && approval.owner === owner;
+
 /** Returns a function that prints what it has not printed at its last call. It prints no JSON, and never rejects. */
 export function heldAgentsPrinter(
   session: Session | undefined,
   runId: string,
   out: Output,
-  ended?: AbortSignal,
+  { ended, withRequests }: { readonly ended?: AbortSignal; readonly withRequests: boolean },
 ): () => Promise<void> {
   let printed: string[] = [];
   let mayAsk = !out.json;
   return async () => {
     if (session === undefined || !mayAsk) return;
-    const texts = await describeAgents(session, runId).catch((thrown: unknown) => {
+    const texts = await describeAgents(session, runId, withRequests).catch((thrown: unknown) => {
       const { code, message } = toCotalError(thrown);
       mayAsk = code !== ErrorCode.PermissionDenied;
       return [`Cannot see whether its agents are waiting: ${oneLine(message)}`];
@@ -33,15 +37,16 @@ export function heldAgentsPrinter(
   };
 }
 
-async function describeAgents(session: Session, run: string): Promise<string[]> {
+async function describeAgents(session: Session, run: string, withRequests: boolean): Promise<string[]> {
   const { agents } = await agentsOf(session).list({ run });
-  const approvals = agents.some(({ state }) => state === "waiting") ? await approvalsOf(session).list() : [];
-  const requestsOf = ({ name, owner }: AgentInfo): string[] =>
+  const approvals =
+    withRequests && agents.some(({ state }) => state === "waiting") ? await approvalsOf(session).list() : [];
+  const requestsOf = (agent: AgentInfo): string[] =>
     approvals
-      .filter(({ approval }) => approval.source === `agent ${name}` && approval.owner === owner)
+      .filter((approval) => isRequestOf(agent, approval))
       .map(
         ({ id, approval }) =>
-          `${name} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
+          `${agent.name} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
       );
   return agents.flatMap((agent) => [
     ...(agent.detail === undefined ? [] : [`${agent.name}: ${indented(agent.detail, 4)}`]),

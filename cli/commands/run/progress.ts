@@ -1,8 +1,6 @@
 /** Prints a run's steps and state, once or as they happen. */
 import { pause } from "../../../shared/async/wait.ts";
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import type { Runs } from "../../../shared/client/runs/types.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
 import { truncate } from "../../../shared/language/diagnostics.ts";
 import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
@@ -13,9 +11,11 @@ import type { Item, Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
 import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
+import { type RunContext, questionAsker, takesKey } from "./questions.ts";
 
 const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
+const QUESTION_POLL_MS = 500;
 const STYLES = { pending: "yellow", ok: "green", failed: "red", cancelled: "dim", refused: "red" } as const;
 
 export const runItem = (run: RunSummary): Item => ({ kind: "run", ...withIsoTimestamps(run, "createdAt", "endedAt") });
@@ -96,28 +96,45 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
   out.item({ ...runItem(run), ...extra }, ...lines.map(oneLine));
 }
 
-/** Prints progress until the run ends or pauses, and returns the command's exit code. */
-export async function followRun(runs: Runs, runId: string, out: Output, session: Session | undefined): Promise<Exit> {
-  const agentSteps = new Set<string>();
+function reportRun(out: Output, run: Run): Exit {
+  printRun(out, run);
+  return run.state === "completed" ? Exit.Done : Exit.Refused;
+}
+
+/** Prints progress, and on a terminal takes answers, until the run ends or pauses. Returns the command's exit code. */
+export async function followRun(
+  context: RunContext,
+  runId: string,
+  reportEnd = (run: Run): Exit => reportRun(context.out, run),
+): Promise<Exit> {
+  const { runs, session, out } = context;
+  const pending = new Map<string, RunStep>();
   const ended = new AbortController();
-  const printHeld = heldAgentsPrinter(session, runId, out, ended.signal);
-  const watchAgents = async (): Promise<void> => {
-    while (!ended.signal.aborted) {
-      if (agentSteps.size > 0) await printHeld();
-      await pause(AGENT_POLL_MS, ended.signal);
+  const askQuestions = await questionAsker(context, runId, ended.signal);
+  const printHeld = heldAgentsPrinter(session, runId, out, { ended: ended.signal, withRequests: !askQuestions });
+  const watch = async (
+    pollMs: number,
+    wanted: (step: RunStep) => boolean,
+    act?: () => Promise<void>,
+  ): Promise<void> => {
+    while (act !== undefined && !ended.signal.aborted) {
+      if ([...pending.values()].some(wanted)) await act();
+      await pause(pollMs, ended.signal);
     }
   };
-  void watchAgents();
+  void watch(AGENT_POLL_MS, waitsForAgent, printHeld);
+  const asking = watch(QUESTION_POLL_MS, (step) => waitsForAgent(step) || takesKey(step), askQuestions);
   try {
     for await (const event of runs.follow(runId)) {
       if (event.kind === "log") out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
       else if (event.kind === "step") {
-        if (waitsForAgent(event.step)) agentSteps.add(event.step.key);
-        else agentSteps.delete(event.step.key);
-        await printProgress(runs, runId, event.step, out);
+        await printProgress(context, runId, event.step, askQuestions !== undefined);
+        if (event.step.state === "pending") pending.set(event.step.key, event.step);
+        else pending.delete(event.step.key);
       } else {
-        printRun(out, event.run);
-        if (event.run.state === "completed") return Exit.Done;
+        ended.abort();
+        await asking;
+        return reportEnd(event.run);
       }
     }
     return Exit.Refused;
@@ -126,10 +143,11 @@ export async function followRun(runs: Runs, runId: string, out: Output, session:
   }
 }
 
-async function printProgress(runs: Runs, runId: string, step: RunStep, out: Output): Promise<void> {
+async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
   if (step.kind !== "checkpoint" || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
-  out.lines(...waitingLines(runId, pending?.steps.find(({ key }) => key === step.key) ?? step));
+  const full = pending?.steps.find(({ key }) => key === step.key);
+  if (!asks || full === undefined || !takesKey(full)) out.lines(...waitingLines(runId, full ?? step));
 }

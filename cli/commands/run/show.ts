@@ -20,6 +20,7 @@ import {
   stepState,
   waitingLines,
 } from "./progress.ts";
+import { questionAsker, takesKey } from "./questions.ts";
 
 type ListOptions = OperatorFlag & { status?: RunState[]; name?: string; schedule?: string; limit: number };
 type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
@@ -70,7 +71,8 @@ function list(invocation: Invocation<ListOptions>): Promise<void> {
 function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
   const { options, out } = invocation;
   return withRuns(invocation, async (runs, _caller, session) => {
-    if (options.follow === true) return followRun(runs, runId, out, session);
+    const context = { runs, session, target: invocation.target(), out };
+    if (options.follow === true) return followRun(context, runId);
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {
       out.item(runItem(run), indented(run.program.source.replaceAll("\r\n", "\n").trimEnd(), 0));
@@ -83,7 +85,10 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
     printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
     out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));
-    if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out)();
+    const hasQuestions = innermost.some((step) => waitsForAgent(step) || takesKey(step));
+    const askQuestions = hasQuestions ? await questionAsker(context, runId) : undefined;
+    if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
+    await askQuestions?.();
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;
   });

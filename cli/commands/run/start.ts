@@ -65,7 +65,7 @@ async function fork(invocation: Invocation<Options & { file?: string }>, runId =
 }
 
 async function report(
-  { options, out }: Invocation<Options>,
+  { options, out, target }: Invocation<Options>,
   runs: Runs,
   started: Started,
   project: string | undefined,
@@ -83,5 +83,5 @@ async function report(
     return Exit.Done;
   }
   out.note("The run continues if you press Ctrl-C.");
-  return followRun(runs, runId, out, session);
+  return followRun({ runs, session, target: target(), out }, runId);
 }

@@ -28,11 +28,16 @@ export type Commands = {
   readonly run: (command: TeamCommand, cwd: string, options?: CommandOptions) => Promise<ExecResult>;
 };
 
-/** If several of the `files` have a command of the same name, the first one wins. */
-export function createCommands(files: readonly string[], runProcess: RunProcess): Commands {
+/** If several of the `files` have a command of the same name, the first one wins. `ownFile` is read last. */
+export function createCommands(
+  files: readonly string[],
+  runProcess: RunProcess,
+  ownFile: (name: string) => string,
+): Commands {
   const limit = pLimit(CONCURRENCY);
-  const read = (): [string, TeamCommand][] => files.filter(existsSync).flatMap((file) => [...readTeamCommands(file)]);
-  const find: Commands["find"] = (name) => read().find(([known]) => known === name)?.[1];
+  const read = (...more: string[]): [string, TeamCommand][] =>
+    [...files, ...more].filter(existsSync).flatMap((file) => [...readTeamCommands(file)]);
+  const find: Commands["find"] = (name) => read(ownFile(name)).find(([known]) => known === name)?.[1];
   return {
     find,
     require: (name) => {

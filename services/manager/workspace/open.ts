@@ -31,10 +31,15 @@ export function commandFiles(
   return [personas, ...(trustsWorkspace ? [workspace] : [])].map((directory) => join(directory, TEAM_FILE));
 }
 
+/** The file in a manager's data directory in which `cotal do` declares the command `name`. */
+export const installedCommandFile = (data: string, name: string): string => join(data, "commands", `${name}.yaml`);
+
 export function openWorkspace(settings: WorkspaceSettings): { readonly worktrees: Worktrees; readonly jobs: Jobs } {
   const { data, workspace, users, closing, log } = settings;
   const run = processRunner(join(data, "processes"), settings);
-  const commands = createCommands(commandFiles(settings, users !== undefined), run);
+  const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
+    installedCommandFile(data, name),
+  );
   const records = worktreeRecords(join(data, "worktrees"), closing, log);
   return {
     worktrees: new Worktrees({ git: new Git(run), commands, workspace }, records, log),

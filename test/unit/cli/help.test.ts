@@ -24,7 +24,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   limits: "set show",
   manager: "guest list platform remove start",
   mcp: "config",
-  run: "answer cancel check fork list migrate prune resume schedule show simulate start worktree",
+  run: "answer cancel check diff fork list migrate prune resume schedule show simulate start worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add show",
@@ -34,7 +34,7 @@ const GROUPS: Readonly<Record<string, string>> = {
 const OTHERS =
   "attach console despawn logs ps spawn " +
   "approvals approve deny watch " +
-  "ask backup call cast channels deprovision describe dm doctor down endpoints history init join leave login logout mint " +
+  "ask backup call cast channels deprovision describe dm do doctor down endpoints history init join leave login logout mint " +
   "pending pool restore scatter send status submit tail trace up who whoami";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });

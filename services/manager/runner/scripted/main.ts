@@ -1,11 +1,19 @@
 /** The `scripted` preset: an ACP agent that follows a fixed script, so that Cotal can be tried without an API key. */
-import type { PromptResponse, RequestPermissionResponse, SessionUpdate } from "@agentclientprotocol/sdk";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import type {
+  PromptResponse,
+  RequestPermissionResponse,
+  SessionUpdate,
+  ToolCallUpdate,
+} from "@agentclientprotocol/sdk";
 import { pause } from "../../../../shared/async/wait.ts";
 import { openPeer, toolCaller } from "./json-rpc.ts";
-import { type Abilities, type Line, respond } from "./script.ts";
+import { type Abilities, EDIT_OPTION, type Line, respond } from "./script.ts";
 
 const sessionId = "scripted";
 const callTool = toolCaller(process.env["COTAL_MCP_SOCKET"] ?? "");
+const edits = process.argv.includes(`--${EDIT_OPTION}`);
 let turn = new AbortController();
 let toolCalls = 0;
 
@@ -30,18 +38,32 @@ const abilities: Abilities = {
     report({ sessionUpdate: "tool_call_update", toolCallId, status: result.ok ? "completed" : "failed" });
     return result;
   },
-  askPermission: async (title) => {
-    const { outcome } = await runner.request<RequestPermissionResponse>("session/request_permission", {
-      sessionId,
-      toolCall: { toolCallId: String((toolCalls += 1)), kind: "execute", title },
-      options: [
-        { optionId: "allow", name: "Allow", kind: "allow_once" },
-        { optionId: "deny", name: "Deny", kind: "reject_once" },
-      ],
-    });
-    return outcome.outcome === "selected" && outcome.optionId === "allow";
-  },
+  askPermission: (title, command) =>
+    requestPermission({ kind: "execute", title, ...(edits && { rawInput: { command } }) }),
+  appendLine: edits ? appendLine : undefined,
 };
+
+async function requestPermission(toolCall: Omit<ToolCallUpdate, "toolCallId">): Promise<boolean> {
+  const { outcome } = await runner.request<RequestPermissionResponse>("session/request_permission", {
+    sessionId,
+    toolCall: { toolCallId: String((toolCalls += 1)), ...toolCall },
+    options: [
+      { optionId: "allow", name: "Allow", kind: "allow_once" },
+      { optionId: "deny", name: "Deny", kind: "reject_once" },
+    ],
+  });
+  return outcome.outcome === "selected" && outcome.optionId === "allow";
+}
+
+async function appendLine(file: string, line: string): Promise<boolean> {
+  const path = resolve(file);
+  const oldText = existsSync(path) ? readFileSync(path, "utf8") : null;
+  const newText = `${oldText ?? ""}${line}\n`;
+  const content = [{ type: "diff" as const, path, oldText, newText }];
+  const isAllowed = await requestPermission({ kind: "edit", title: `Edit ${file}`, locations: [{ path }], content });
+  if (isAllowed) writeFileSync(path, newText);
+  return isAllowed;
+}
 
 /**
  * A prompt ends with a heading (see `../turns/prompts.ts`) and the JSON lines of the message that the turn is for.

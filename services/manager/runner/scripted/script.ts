@@ -1,4 +1,4 @@
-/** What the scripted agent does in place of a language model. It never touches a file or runs a command. */
+/** What the scripted agent does in place of a language model. It runs no command, and writes a file only for `cotal do`. */
 import type { CallTool } from "./json-rpc.ts";
 
 /** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
@@ -13,10 +13,15 @@ export type Line = {
 export type Abilities = {
   readonly name: string;
   readonly callTool: CallTool;
-  readonly askPermission: (title: string) => Promise<boolean>;
+  readonly askPermission: (title: string, command: string) => Promise<boolean>;
+  /** Present under `cotal do`. Asks to add a line to a file, and returns whether that was allowed. */
+  readonly appendLine?: ((file: string, line: string) => Promise<boolean>) | undefined;
   readonly sleep: (ms: number) => Promise<void>;
 };
 
+/** The launch option with which `cotal do` lets the agent write `EDITED_FILE`. */
+export const EDIT_OPTION = "edit-for-cotal-do";
+const EDITED_FILE = "SCRIPTED.md";
 const HELP = 'Try "ask NAME QUESTION", "post CHANNEL TEXT", "work 10" or "run npm test".';
 const MAX_WORK_SECONDS = 3600;
 
@@ -49,7 +54,7 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
   [
     /^run (.+)/s,
     async ({ askPermission }, command) =>
-      (await askPermission(`Run ${command}`))
+      (await askPermission(`Run ${command}`, command))
         ? `That was approved. A real agent would now run ${command}.`
         : `That was denied, so I will not run ${command}.`,
   ],
@@ -63,19 +68,35 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
 export async function respond(agent: Abilities, line: Line, isReply: boolean): Promise<string> {
   const text = (line.text ?? "").replace(/^(?:@\w+[:,]? |\[scripted\] )/, "").trim();
   if (isReply) return `${line.name} says: ${text}`;
+  if (line.kind === "denial" && agent.appendLine !== undefined) return `That was denied: ${text}`;
   if (line.schema !== undefined) {
     const fields = Object.entries(line.schema).map(([field, type]) => [field, sampleValue(agent.name, type)]);
     const value = JSON.stringify(Object.fromEntries(fields));
     await agent.callTool("cotal_answer", { value });
     return `I answered ${value}`;
   }
+  if (line.kind === "turn" && agent.appendLine !== undefined) return recordTask(agent, text);
+  const reply = await followCommand(agent, text);
+  if (reply !== undefined) return reply;
+  if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || "its turn"}`;
+  const greeting = `Hello, I am ${agent.name}, an example agent without a model. You said: "${text}".`;
+  return line.name === "cli" ? `${greeting} ${HELP}` : greeting;
+}
+
+async function followCommand(agent: Abilities, text: string): Promise<string | undefined> {
   for (const [pattern, run] of COMMANDS) {
     const match = pattern.exec(text);
     if (match !== null) return run(agent, ...match.slice(1));
   }
-  if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || "its turn"}`;
-  const greeting = `Hello, I am ${agent.name}, an example agent without a model. You said: "${text}".`;
-  return line.name === "cli" ? `${greeting} ${HELP}` : greeting;
+  return undefined;
+}
+
+/** Makes a change that nobody can mistake for real work. The first line of the prompt is the task. */
+async function recordTask(agent: Abilities, prompt: string): Promise<string> {
+  const [task = ""] = prompt.split("\n");
+  const isWritten = await agent.appendLine?.(EDITED_FILE, `The scripted agent noted this, but did not do it: ${task}`);
+  const reply = (await followCommand(agent, task)) ?? "I have no model.";
+  return `${reply} ${isWritten === true ? "I only noted the task in" : "I was not allowed to write"} ${EDITED_FILE}.`;
 }
 
 function sampleValue(name: string, type: string): unknown {

@@ -1,0 +1,28 @@
+/** Checks the Git checkout that `cotal do` starts from. It changes nothing there. */
+import { spawnSync } from "node:child_process";
+import { resolve } from "node:path";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { warn } from "../../connection/project-notices.ts";
+import type { Output } from "../../output/output.ts";
+
+const git = (cwd: string, ...args: string[]): string =>
+  spawnSync("git", ["--no-optional-locks", ...args], { cwd, encoding: "utf8" }).stdout?.trim() ?? "";
+
+/** Returns the branch on which a change would land. */
+export function requireBranch(directory: string): string {
+  const refuse = (problem: string, next: string): Error =>
+    notExecuted(ErrorCode.FailedPrecondition, `cannot work in ${resolve(directory)}: ${problem}`, next);
+  if (git(directory, "rev-parse", "--verify", "--quiet", "HEAD") === "") {
+    throw refuse("git finds no repository with a commit there", "run git init if necessary, and commit your files");
+  }
+  const branch = git(directory, "branch", "--show-current");
+  if (branch === "") throw refuse("no branch is checked out", "switch to the branch on which the change should land");
+  return branch;
+}
+
+export function warnOfUncommittedWork(out: Output, directory: string): void {
+  if (git(directory, "status", "--porcelain", "--", ".", ":!.cotal", ":!cotal.yaml", ":!do.js", ":!review.js") === "") {
+    return;
+  }
+  warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
+}

@@ -1,0 +1,46 @@
+/** What a new user does: runs `cotal do` on a terminal, in a repository whose test fails, and accepts the change. */
+import { globSync } from "node:fs";
+import { join } from "node:path";
+import { execa } from "execa";
+import { startTerminal } from "../support/terminal.ts";
+import type { OfflineMachine } from "./offline-machine.ts";
+
+const BROKEN = "export const add = (a, b) => a - b;";
+
+export async function doTask(machine: OfflineMachine, cotal: readonly string[]) {
+  const cwd = machine.repository("calculator", {
+    "package.json": { type: "module", scripts: { test: "node add.test.js" } },
+    "add.js": `${BROKEN}\n`,
+    "add.test.js": 'import { add } from "./add.js";\nprocess.exit(add(2, 3) === 5 ? 0 : 1);\n',
+  });
+  const [enter, ...flags] = machine.enter;
+  const run = (...words: string[]) =>
+    execa(enter, [...flags, ...words], { cwd, env: machine.env, extendEnv: false, reject: false });
+  const file = (): string => String(globSync(join(cwd, ".cotal/worktrees/*/add.js"))[0]);
+  // Both agents are given the task, and so follow the same script.
+  const isReview = (request: string): boolean => request.includes("Review a change for this task");
+  const answer = { tool: "cotal_answer", args: { value: JSON.stringify({ approved: true, feedback: "It adds." }) } };
+  const script = machine.model.script(
+    ({ request }) => (isReview(request) ? answer : { read: file() }),
+    ({ request }) =>
+      isReview(request) ? { say: "Done." } : { edit: file(), from: BROKEN, to: BROKEN.replace("-", "+") },
+    { shell: "node add.test.js" },
+    { say: "Fixed." },
+  );
+  const before = (await run("node", "add.test.js")).exitCode;
+  const command = [...cotal, "do", `Make the test pass ${script}`, "--coder", "claude", "--reviewer", "codex"];
+  const terminal = startTerminal([...machine.enter, ...command], { cwd, env: machine.env }, 180_000);
+  try {
+    const questions = [await terminal.answer("y"), await terminal.answer("y")];
+    return {
+      questions,
+      exitCode: await terminal.exitCode(),
+      test: { before, after: (await run("node", "add.test.js")).exitCode },
+      commits: (await run("git", "log", "--format=%s", "main")).stdout.replace(` ${script}`, ""),
+      uncommitted: (await run("git", "status", "--porcelain")).stdout,
+    };
+  } finally {
+    terminal.kill();
+    await run(...cotal, "down");
+  }
+}

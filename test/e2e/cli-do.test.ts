@@ -1,0 +1,180 @@
+/** `cotal do` with the scripted agent, and the questions of a run in a real pseudo-terminal. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execaSync } from "execa";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { EDIT_OPTION } from "../../services/manager/runner/scripted/script.ts";
+import { timingsEnv } from "../../shared/async/timings.ts";
+import { cli, planeOn } from "../support/cli.ts";
+import { freePort } from "../support/nats-server.ts";
+import { programFile } from "../support/programs.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../support/repository.ts";
+import { type Terminal, startTerminal } from "../support/terminal.ts";
+
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+const home = mkdtempSync(join(tmpdir(), "cotal-do-"));
+const [bin, cwd, state] = [join(home, "bin"), join(home, "project"), join(home, "state")];
+const plane = planeOn(state, await freePort());
+/** Its PATH has no agent program. */
+const env = { ...timingsEnv(process.env), PATH: bin, HOME: home, COTAL_STATE: state, COTAL_WITHOUT: "serving" };
+const cotal = (...args: string[]) => cli(args, { cwd, env });
+const head = (): string => git(cwd, "rev-parse", "HEAD");
+const notes = (): string => readFileSync(join(cwd, "SCRIPTED.md"), "utf8");
+const runIdOf = (terminal: Terminal): string => String(/Started run (\S+)\./.exec(terminal.screen())?.[1]);
+
+function inTerminal(...args: string[]): Terminal {
+  const terminal = startTerminal([process.execPath, programFile("cli/main"), ...args], { cwd, env });
+  onTestFinished(terminal.kill);
+  return terminal;
+}
+
+beforeAll(async () => {
+  mkdirSync(bin);
+  for (const name of ["git", "sh", "rm", "mkdir", "grep"]) {
+    symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
+  }
+  createRepository(cwd);
+  // The state directory remembers the port.
+  const { code, err } = await cotal("up", "--detach", "--port", String(plane.port));
+  if (code !== 0) throw new Error(`up failed: ${err}`);
+  await cotal("down");
+});
+
+afterAll(async () => {
+  await plane.stop();
+  rmSync(home, { recursive: true, force: true, maxRetries: 3 });
+});
+
+test("do starts the space, sends failed tests and a note back, and lands on one key", async () => {
+  const before = head();
+  const terminal = inTerminal("do", "Add a greeting", "--check", "grep 'tests fail' SCRIPTED.md");
+  await terminal.next("Started run");
+  terminal.type("y");
+  const first = await terminal.answer("n");
+  expect(first).toContain("Back to the coder, because the tests fail");
+  expect(first).toContain("+The scripted agent noted this, but did not do it: Add a greeting");
+  expect(first).toMatch(/Tests: passed \(grep .*\n.*Review: approved[^]*Cost: unknown/);
+  expect(terminal.raw()).toContain("\u001b[32m+The scripted agent");
+  await terminal.next("What should change?");
+  terminal.type("Make it shorter\r");
+
+  await terminal.next("[l] later: ");
+  expect(head()).toBe(before);
+  const runId = runIdOf(terminal);
+  const prompts = (await cotal("run", "show", runId, "--json")).items().filter(({ type }) => type === "turn");
+  expect(JSON.stringify(prompts.at(-1)?.["input"])).toContain("Make it shorter");
+  terminal.type("y");
+  expect(await terminal.exitCode()).toBe(0);
+  expect(terminal.screen()).toContain(`Landed ${head().slice(0, 12)} on main.`);
+  expect(git(cwd, "log", "-1", "--format=%s", "HEAD~2")).toBe("[scripted] Add a greeting");
+  expect(git(cwd, "status", "--porcelain")).toBe("");
+  expect((await cotal("run", "diff", runId)).out.trimEnd()).toBe(git(cwd, "diff", before, "HEAD"));
+});
+
+test("a tool request is denied with a reason, and a declined change does not land", async () => {
+  const before = head();
+  const terminal = inTerminal("do", "run npm test");
+  expect(await terminal.answer("n")).toMatch(/waiting for your approval[^]*npm test[^]*\[a\] always/);
+  await terminal.next("Reason for");
+  terminal.type("Not now\r");
+  expect(await terminal.answer("n")).toContain("Tests: NOT RUN");
+  await terminal.next("What should change?");
+  terminal.type("\r");
+  expect([await terminal.exitCode(), head()]).toEqual([1, before]);
+  expect(terminal.screen()).toContain("That was denied: Not now");
+  expect(terminal.screen()).toContain("you declined the change");
+  expect((await cotal("ps", "--json")).items().filter((agent) => agent["ended"] === undefined)).toEqual([]);
+});
+
+test("always approves a command for good, and an answer from elsewhere ends a question", async () => {
+  writeFiles(home, {
+    "twice.js": `const agent = await spawn("asker", { worktree: "work" });
+      for (const each of range(2)) { log((await turn(agent, { name: "work", prompt: "run npm test" })).note); }
+      cotal.output((await checkpoint("finish", "Finish?")).value);`,
+  });
+  writeFiles(state, {
+    "spaces/main/managed/personas/asker.md": `---
+agent: scripted
+launchOptions: { ${EDIT_OPTION}: true }
+permissionRules: [{ decision: allow, tool: edit }]
+---`,
+  });
+  const terminal = inTerminal("run", "start", join(home, "twice.js"));
+  await terminal.answer("a");
+  expect(await terminal.next("[l] later: ")).toMatch(
+    /log +.*That was approved[^]*log +.*That was approved[^]*Finish\?/,
+  );
+  await cotal("run", "answer", runIdOf(terminal));
+  expect(await terminal.exitCode()).toBe(0);
+  expect(terminal.screen()).toContain("answered elsewhere");
+});
+
+test("run show takes the answer after Ctrl-C, and a dirty checkout is asked about", async () => {
+  const started = inTerminal("do", "Add a farewell");
+  await started.answer("\u0003");
+  expect(await started.exitCode()).toBe(130);
+  const later = inTerminal("run", "show", runIdOf(started));
+  await later.answer("l");
+  expect(await later.exitCode()).toBe(0);
+
+  const show = [process.execPath, programFile("cli/main"), "run", "show", runIdOf(started)];
+  const background = startTerminal(["/bin/bash", "-mc", '"$@" & wait $!', "bash", ...show], { cwd, env });
+  onTestFinished(background.kill);
+  expect(await background.exitCode()).toBe(0);
+  expect(background.screen()).toContain("next: cotal run answer");
+
+  writeFileSync(join(cwd, "SCRIPTED.md"), "Mine\n");
+  const terminal = inTerminal("run", "show", runIdOf(started), "--follow");
+  expect(await terminal.answer("y")).toContain("+The scripted agent noted this, but did not do it: Add a farewell");
+  expect(await terminal.next("[l] later: ")).toContain("would overwrite uncommitted work");
+  expect(notes()).toBe("Mine\n");
+  git(cwd, "checkout", "SCRIPTED.md");
+  terminal.type("y");
+  expect(await terminal.exitCode()).toBe(0);
+  expect(notes()).toContain("Add a farewell");
+});
+
+test("runs at once keep their own options, and each that lands nothing fails", async () => {
+  const before = head();
+  const results = await Promise.all([
+    cotal("do", "yield blocked"),
+    cotal("do", "Anything", "--permissions", "deny", "--check", "true"),
+    cotal("do", "Anything", "--check", "echo broken; false"),
+  ]);
+  expect(results.map(({ code, out }) => [code, out.slice(out.indexOf("The run failed"))])).toEqual([
+    [1, expect.stringContaining("the coder did not finish (blocked)")],
+    [1, expect.stringContaining("the coder changed nothing")],
+    [1, expect.stringMatching(/after 5 rounds, the tests fail.*\n *broken\n/)],
+  ]);
+  expect(head()).toBe(before);
+});
+
+test("do uses the project's workflow, personas and test command", async () => {
+  commitFiles(cwd, {
+    "do.js": "cotal.output(cotal.input);",
+    "cotal.yaml": "commands:\n  test: [make, check]\n",
+    ".cotal/agents/mine.md": "---\nagent: scripted\n---\nBe brief.\n",
+  });
+  const { code, items } = await cotal("do", "Anything", "--reviewer", "mine", "--json");
+  const output = items().at(-1)?.["output"] as Record<string, string>;
+  expect([code, output]).toMatchObject([1, { task: "Anything", check: "test", checkLabel: "make check" }]);
+  expect((await cotal("persona", "show", String(output["reviewer"]))).out).toContain("Be brief.");
+  expect(await cotal("do", "Anything", "--coder", "../mine")).toMatchObject({ code: 2 });
+  expect(await cotal("do", "Anything", "--coder", "nobody")).toMatchObject({ code: 2 });
+});
+
+test("do says what to install if an agent lacks its adapter, and needs a repository", async () => {
+  writeFileSync(join(bin, "codex"), "", { mode: 0o755 });
+  const { code, err } = await cotal("do", "Anything");
+  expect([code, err]).toEqual([1, expect.stringContaining("npm install -g @agentclientprotocol/codex-acp@")]);
+
+  expect((await cotal("do", "Anything", "--coder", "scripted", "--reviewer", "claude")).err).toMatch(
+    /cannot start the reviewer.*\n.*npm install -g @agentclientprotocol\/claude-agent-acp@/,
+  );
+
+  const unused = join(home, "unused");
+  const outside = await cli(["do", "Anything", "--state", unused], { cwd: bin, env });
+  expect([outside.code, outside.err, existsSync(unused)]).toEqual([1, expect.stringContaining("git init"), false]);
+});

@@ -1,0 +1,71 @@
+/** The choices of `cotal do`, and the paths through its workflow that the scripted agent does not take. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { chooseAgents } from "../../../cli/commands/do/agents.ts";
+import { detectTestCommand } from "../../../cli/commands/do/test-command.ts";
+import { createOutput } from "../../../cli/output/output.ts";
+import { cli } from "../../support/cli.ts";
+import { type Files, writeFiles } from "../../support/repository.ts";
+
+function directoryWith(files: Files): string {
+  const directory = mkdtempSync(join(tmpdir(), "cotal-do-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFiles(directory, files);
+  return directory;
+}
+
+const manifest = (script: string): Files => ({ "package.json": JSON.stringify({ scripts: { test: script } }) });
+
+test.each<[Files, string | undefined]>([
+  [manifest("vitest"), "npm test"],
+  [{ ...manifest("vitest"), "pnpm-lock.yaml": "" }, "pnpm test"],
+  [manifest('echo "Error: no test specified" && exit 1'), undefined],
+  [{ "package.json": "{", Makefile: "all:\ntest: all\n" }, "make test"],
+  [{ Makefile: "test := 1\n", "go.mod": "" }, "go test ./..."],
+  [{ "pyproject.toml": "[project]" }, undefined],
+])("the test command of %j is %s", (files, command) => {
+  expect(detectTestCommand(directoryWith(files))).toBe(command);
+});
+
+test.each([
+  [[], {}, "scripted", "scripted"],
+  [["claude-agent-acp", "codex"], {}, "claude", "claude"],
+  [["claude-agent-acp", "codex-acp"], {}, "claude", "codex"],
+  [["claude-agent-acp", "codex-acp"], { coder: "codex" }, "codex", "claude"],
+  [["claude-agent-acp", "codex-acp"], { reviewer: "claude" }, "codex", "claude"],
+  [["claude-agent-acp"], { coder: "scripted" }, "scripted", "scripted"],
+])("with %j installed and the options %j, %s codes and %s reviews", async (programs, options, coder, reviewer) => {
+  vi.stubEnv("PATH", directoryWith(Object.fromEntries(programs.map((name) => [name, "#!/bin/sh\n"]))));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await chooseAgents(options, true, createOutput(true))).toEqual({ coder, reviewer });
+});
+
+const notLanded = (reason: string) => ({ result: { landed: false, reason, detail: `because of ${reason}` } });
+const LANDED = { result: { landed: true } };
+
+test.each<[string, object, object]>([
+  [
+    "review findings",
+    { review: [{ result: { approved: false, feedback: "No." } }, { result: { approved: true, feedback: "" } }] },
+    { output: { landed: true, rounds: 2 } },
+  ],
+  [
+    "a conflict and a failed check",
+    { land: [notLanded("conflict"), notLanded("check-failed"), LANDED] },
+    { output: { landed: true, rounds: 3 } },
+  ],
+  ["a failing hook", { change: [{ error: "hook" }, { result: {} }] }, { output: { landed: true, rounds: 2 } }],
+  [
+    "long test output",
+    { test: [{ result: { ok: false, stdout: `${"😀".repeat(20_000)}.` } }, { result: {} }] },
+    { output: { rounds: 2 } },
+  ],
+  ["a pull request", { land: notLanded("pull-request") }, { state: "completed", output: { landed: false } }],
+  ["a deleted branch", { land: notLanded("no-base") }, { state: "failed" }],
+])("the workflow handles %s", async (_title, script, result) => {
+  const file = join(import.meta.dirname, "../../../examples/workflows/do.js");
+  const args = ["run", "simulate", file, "--defaults", "--json", "--input", '{"task":"Fix it"}', "--script", "-"];
+  expect((await cli(args, { input: JSON.stringify(script) })).items().at(-1)).toMatchObject(result);
+});
