@@ -4,11 +4,16 @@ import type { Item, Output } from "../output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../output/text.ts";
 import { formatAge, withIsoTimestamps } from "../output/time.ts";
 
-const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "age"];
+const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "cost", "age"];
 
 export function agentItem(agent: AgentInfo): Item {
   const ended = agent.ended && withIsoTimestamps(agent.ended, "at");
   return { kind: "agent", ...withIsoTimestamps(agent, "spawnedAt"), ended };
+}
+
+export function formatCost(cost: AgentInfo["cost"]): string {
+  if (cost === undefined) return "unknown";
+  return `${cost.amount < 0.01 ? "<0.01" : cost.amount.toFixed(2)} ${oneLine(cost.currency)}`;
 }
 
 export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): string[] {
@@ -18,6 +23,7 @@ export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): s
     agent.persona,
     oneLine(agent.agent),
     ...[agent.pid, agent.restarts, agent.turns, agent.tokens].map((value) => String(value ?? "-")),
+    formatCost(agent.cost),
     formatAge(Date.now() - agent.spawnedAt),
   ]);
   return tableWithHeader(HEADER, rows);

@@ -1,12 +1,14 @@
-/** An ACP agent that asks to run the text of each prompt as a command, and says what it was answered. */
+/** An ACP agent that asks to run the text of each prompt as a command, and says what it was answered. Each costs 0.25. */
 import { createInterface } from "node:readline";
 
 const sessionId = "test";
+let spent = 0;
 const options = ["allow_once", "reject_once"].map((kind) => ({ kind, name: kind, optionId: kind }));
 const send = (message) => console.log(JSON.stringify({ jsonrpc: "2.0", ...message }));
 const report = (update) => send({ method: "session/update", params: { sessionId, update } });
 
 function finish(id, text) {
+  report({ sessionUpdate: "usage_update", used: 1, size: 2, cost: { amount: (spent += 0.25), currency: "USD" } });
   report({ sessionUpdate: "agent_message_chunk", content: { type: "text", text } });
   send({ id, result: { stopReason: "end_turn" } });
 }

@@ -36,6 +36,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
     Turns: agent.turns,
     Restarts: agent.restarts,
     Tokens: agent.tokens?.toLocaleString() ?? "not reported",
+    Cost: agent.cost === undefined ? "unknown" : `${agent.cost.amount.toFixed(4)} ${agent.cost.currency}`,
     Branch: agent.worktree?.branch,
     Started: (
       <>

@@ -100,6 +100,7 @@ export class Agent {
       restarts,
       turns: status.turns,
       tokens: status.tokens,
+      cost: status.cost,
       manager: this.context.executor.instanceId,
       spawnedBy: dotForm(goal.caller.principal),
       spawnedAt,

@@ -94,6 +94,8 @@ export const AgentInfo = z.object({
   turns: count,
   /** Model tokens used. Present if the agent program reports its usage. */
   tokens: count.optional(),
+  /** What the agent program says that its model has cost so far, with a currency such as `USD`. Absent if unknown. */
+  cost: unlisted(z.object({ amount: z.number().nonnegative(), currency: z.string() })),
   /** The instance id of its manager. */
   manager: uid,
   /** As `owner.actor`. */

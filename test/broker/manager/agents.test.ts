@@ -135,6 +135,9 @@ describe("a running agent", () => {
     await space.plane.json("approve", (await nextRequest()).id, "--always");
     expect((await approved).note).toBe("allow_once");
     expect((await agents.turn({ agent: asker, prompt: "npm test" })).note).toBe("allow_once");
+    await expect.poll(async () => (await agents.get(asker)).cost).toEqual({ amount: 1, currency: "USD" });
+    const { out } = await space.plane.run("ps");
+    expect([/^asker .* 1\.00 USD /m.test(out), /^team_lead .* unknown /m.test(out)]).toEqual([true, true]);
   });
 
   test("withdraws its request for permission when it is interrupted", async () => {

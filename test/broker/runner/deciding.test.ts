@@ -1,7 +1,10 @@
-/** Rules, "always" and the reason for a denial, with real runners. The test plays the agent. */
+/** Rules, "always", the reason for a denial, cost and the log, with real runners. The test plays the agent. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { countCost } from "../../../services/manager/runner/drivers/acp-cost.ts";
+import { readStatus } from "../../../services/manager/runner/files.ts";
+import { openStatus } from "../../../services/manager/runner/status.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 
@@ -108,4 +111,44 @@ test("a denial without a reason starts no other prompt", async () => {
   await decided;
   turn.respond({ stopReason: "cancelled" });
   expect(await turn.result).toMatchObject({ status: "blocked" });
+});
+
+test("cost adds up over restarts and conversations, and is unknown until it is reported", async () => {
+  const spend = async (...amounts: number[]) => {
+    const turn = await workflowTurn();
+    for (const amount of amounts) {
+      turn.update({ sessionUpdate: "usage_update", used: 1, size: 2, cost: { amount, currency: "USD" } });
+    }
+    turn.end("Done");
+    await turn.result;
+    return readStatus(agent.dir).cost?.amount;
+  };
+  expect([await spend(0), await spend(1, 1, 2)]).toEqual([undefined, 2]);
+  await restart();
+  // The program's total first continues, and then starts again.
+  expect([await spend(3), await spend(0.5, 1)]).toEqual([3, 4]);
+  const status = openStatus(agent.dir);
+  countCost(status, "another conversation", { amount: 5, currency: "USD" });
+  expect(status.get().cost).toEqual({ amount: 9, currency: "USD" });
+});
+
+test("the log has text while it is written, plans, diffs and bounded output, without secrets", async () => {
+  const turn = await workflowTurn();
+  const say = (text: string) => turn.update({ sessionUpdate: "agent_message_chunk", content: { type: "text", text } });
+  say("First line\nAPI_KEY=hun");
+  await expect.poll(() => agent.log()).toMatch(/First line$/);
+  say("ter2hunter2\ndeploy --password \\\n");
+  await expect.poll(() => agent.log()).toContain("deploy --password");
+  say("  hunter3hunter3\n");
+  turn.update({ sessionUpdate: "plan", entries: [{ content: "Fix it", status: "in_progress", priority: "high" }] });
+  const ended = { sessionUpdate: "tool_call", title: "Work", status: "completed" };
+  const diff = (path: string) => [{ type: "diff", path, oldText: "a\n", newText: "TOKEN=hunter4hunter4\n" }];
+  turn.update({ ...ended, toolCallId: "1", content: diff("made") });
+  turn.update({ ...ended, toolCallId: "2", content: diff("not-made"), status: "failed" });
+  turn.update({ ...ended, toolCallId: "3", rawOutput: `${"line\n".repeat(10_000)}SECRET=hunter5hunter5\n1 failed` });
+  turn.end("Done");
+  await turn.result;
+  await expect.poll(() => agent.log()).toMatch(/\(cut from \d+ characters\)\n[^]{1,1000}1 failed\n/);
+  expect(agent.log()).toMatch(/\[in progress\] Fix it\n[^]*File "made"\n@@.*\n-a\n\+TOKEN=/);
+  expect(agent.log()).not.toMatch(/hun|ter2|not-made/);
 });

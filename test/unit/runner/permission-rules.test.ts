@@ -42,6 +42,8 @@ test.each(
   expect(decide(EDITS, edit("a", path))).toBeUndefined();
   expect(decide(EDITS, { ...edit("a"), locations: [{ path }] })).toBeUndefined();
   expect(decide(EDITS, { ...edit("a"), rawInput: { move_path: path } })).toBeUndefined();
+  const patch = { filepath: "a", patchText: "", files: [{ filePath: "a", movePath: path }] };
+  expect(decide(EDITS, { kind: "edit", rawInput: patch }, "opencode")).toBeUndefined();
   expect(decide("{decision: allow, tool: edit}", edit(path))).toBeUndefined();
 });
 
@@ -51,6 +53,9 @@ test("a path allows only files that are known and match it", () => {
   for (const call of [edit("src/a/b.ts"), edit("src/a.js"), edit(), { ...run("a"), locations: [{ path: "src/a.ts" }] }])
     expect(decide(rule, call)).toBeUndefined();
   expect(decide("{decision: allow, path: .claude/*.md}", edit(".claude/a.md"))).toBe("allow");
+  const patch = { filepath: "a, b", patchText: "" };
+  expect(decide(EDITS, { kind: "edit", rawInput: { ...patch, files: [{ filePath: "a" }] } }, "opencode")).toBe("allow");
+  expect(decide(EDITS, { kind: "edit", rawInput: patch }, "opencode")).toBeUndefined();
   const moved = { kind: "edit", locations: [{ path: "a" }] };
   expect(decide(EDITS, { ...moved, content: [diff("b")] }, "codex")).toBe("allow");
   expect(decide(EDITS, moved, "codex")).toBeUndefined();

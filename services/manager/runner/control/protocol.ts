@@ -81,6 +81,9 @@ export type RunnerStatus = {
   /** Totals across restarts. */
   readonly turns: number;
   readonly tokens?: number | undefined;
+  readonly cost?: { readonly amount: number; readonly currency: string } | undefined;
+  /** The last total that was reported for each recent conversation. `cost` includes them. */
+  readonly reportedCosts?: readonly (readonly [sessionId: string, amount: number])[];
   readonly permissions: readonly PermissionRequest[];
   /** Why the runner stopped, unless it was asked to. */
   readonly failure?: Failure | undefined;
@@ -114,7 +117,7 @@ export type TranscriptEntry = {
   /** Increases by one per entry, across restarts. */
   readonly seq: number;
   readonly at: number;
-  readonly kind: "prompt" | "text" | "tool" | "permission" | "turn" | "output" | "runner";
+  readonly kind: "prompt" | "text" | "tool" | "result" | "diff" | "plan" | "permission" | "turn" | "output" | "runner";
   /** May contain line breaks, but no other control characters. */
   readonly text: string;
   readonly tokens?: number | undefined;

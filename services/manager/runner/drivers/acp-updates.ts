@@ -1,13 +1,17 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
+import { setTimeout as delay } from "node:timers/promises";
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { isObject } from "../../../../shared/protocol/base/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { collectText } from "../long-text.ts";
 import { mustAsk } from "../presets/preset.ts";
 import { CHANGES_FILES } from "../turns/rules.ts";
-import { tokensOf } from "./vendors.ts";
+import { diffsOf } from "../turns/tool-call.ts";
+import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
+import { at, tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
+const INPUT_WAIT_MS = 2000;
 
 /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
 export type Collected = {
@@ -23,14 +27,18 @@ export type Collected = {
 export type TurnUpdates = {
   readonly add: (update: SessionUpdate) => void;
   /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
-  readonly asked: (toolCall: ToolCallUpdate) => ToolCallUpdate;
+  readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
   /** Returns what has been collected since the last call. */
   readonly finish: () => Collected;
 };
 
-export function collectUpdates({ transcript, status, launch: { persona } }: RunnerContext): TurnUpdates {
+export function collectUpdates({ transcript, status, command, launch: { persona } }: RunnerContext): TurnUpdates {
   const running = new Map<string, ToolCallUpdate>();
+  /** OpenCode sends the diff of an edit only in its request. */
+  const requested = new Map<string, ToolCallUpdate["content"]>();
+  const outputs = new Map<string, ReturnType<typeof collectText>>();
   const passage = collectText();
+  const recorder = textRecorder(transcript);
   const nothing: Collected = { text: "", writtenAt: 0, tokens: undefined, usedTools: false, endedSilently: true };
   let collected = nothing;
   let chunkAt = 0;
@@ -40,7 +48,7 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
   const endPassage = (): void => {
     const text = passage.take();
     messageId = undefined;
-    transcript.add("text", text);
+    recorder.end();
     const isBlank = text.trim() === "";
     collected = { ...collected, endedSilently: isBlank, ...(isBlank ? {} : { text: text.trim(), writtenAt: chunkAt }) };
   };
@@ -53,11 +61,18 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
     }
     collected = { ...collected, usedTools: true };
     running.set(call.toolCallId, call);
+    const output = outputs.get(call.toolCallId) ?? collectText();
+    outputs.set(call.toolCallId, output);
+    output.add(streamedOutputOf(update));
     if (call.status !== "completed" && call.status !== "failed") return;
     running.delete(call.toolCallId);
+    outputs.delete(call.toolCallId);
     // Most agents report the input only after they have announced the call.
     const input = JSON.stringify(transcript.redactValue(call.rawInput)) ?? "";
     transcript.add("tool", `${title}: ${call.status} ${transcript.clean(input, MAX_INPUT_LENGTH)}`);
+    const content = (diffsOf(call).length > 0 ? call.content : requested.get(call.toolCallId)) ?? [];
+    requested.delete(call.toolCallId);
+    recordResult(transcript, { ...call, content }, output.take() || outputOf(update));
     // Agents do not all give a request the id of its call, so any request in the turn counts.
     if (call.status === "completed" && CHANGES_FILES.includes(call.kind) && mustAsk(persona) && !hasAsked) {
       status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
@@ -66,24 +81,30 @@ export function collectUpdates({ transcript, status, launch: { persona } }: Runn
   return {
     add: (update) => {
       if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
+      if (update.sessionUpdate === "plan") recordPlan(transcript, update.entries);
       if (update.sessionUpdate !== "agent_message_chunk") return;
       if (update.content.type === "text" && update.content.text !== "") {
-        if (messageId !== undefined && update.messageId !== messageId) passage.add("\n\n");
+        const text = (messageId !== undefined && update.messageId !== messageId ? "\n\n" : "") + update.content.text;
         messageId = update.messageId ?? undefined;
-        passage.add(update.content.text);
+        passage.add(text);
+        recorder.add(text);
         chunkAt = performance.now();
       }
       const used = tokensOf(update);
       if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
     },
-    asked: (call) => {
+    asked: async (call) => {
       hasAsked = true;
-      // A request may repeat only a part of the input, and leave out the directory of a command.
-      const earlier = running.get(call.toolCallId)?.rawInput;
-      const { rawInput } = call;
-      return complete(
-        isObject(earlier) && isObject(rawInput) ? { ...call, rawInput: { ...earlier, ...rawInput } } : call,
-      );
+      if (diffsOf(call).length > 0) requested.set(call.toolCallId, call.content);
+      const announced = (): unknown => running.get(call.toolCallId)?.rawInput;
+      // OpenCode's request leaves out the directory of a command, and can overtake the update that has it.
+      if (command.preset === "opencode" && call.kind === "execute") {
+        const isComplete = (): boolean => at(announced(), "command") === at(call.rawInput, "command");
+        for (let waited = 0; !isComplete() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
+        if (!isComplete()) return complete(call);
+      }
+      const [earlier, own] = [announced(), call.rawInput];
+      return complete(isObject(earlier) && isObject(own) ? { ...call, rawInput: { ...earlier, ...own } } : call);
     },
     finish: () => {
       endPassage();

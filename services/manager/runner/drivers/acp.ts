@@ -19,6 +19,7 @@ import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, withoutMentions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { type Conversations, initialize, storedConversation } from "./acp-conversation.ts";
+import { countCost } from "./acp-cost.ts";
 import { relayDenials } from "./acp-denials.ts";
 import { messagesOnly } from "./acp-output.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
@@ -54,6 +55,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   };
   const receive = ({ sessionId, update }: SessionNotification): void => {
     if (current?.sessionId !== sessionId) return;
+    if (update.sessionUpdate === "usage_update" && update.cost) countCost(context.status, sessionId, update.cost);
     if (update.sessionUpdate === "current_mode_update") {
       conversations?.keepAsking(sessionId, update.currentModeId).catch(context.fail);
     }
@@ -68,16 +70,18 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     if (current !== undefined) agent.notify("session/cancel", { sessionId: current.sessionId }).catch(() => closed);
   };
   const denials = relayDenials(cancelPrompt, () => isCancelled);
+  const decide: Permit = async (asked) => {
+    const [turn, wasPrompted] = [current, current?.isPrompted];
+    const call = (await turn?.updates.asked(asked)) ?? asked;
+    return wasPrompted === true && (isCancelled || turn?.isPrompted !== true) ? { allow: undefined } : permit(call);
+  };
   const messages = pipeline(child.stdout.setEncoding("utf8"), messagesOnly(outputRecorder(transcript)), (error) => {
     if (error && !context.stopping.aborted) transcript.add("runner", `Cannot read its output: ${error.message}`);
   });
   const connection = client({ name: "cotal" })
     .onNotification("session/update", ({ params }) => receive(params))
     .onRequest("session/request_permission", async ({ params }) =>
-      selectOption(
-        params,
-        await denials.decide(() => permit(current?.updates.asked(params.toolCall) ?? params.toolCall)),
-      ),
+      selectOption(params, await denials.decide(() => decide(params.toolCall))),
     )
     .connect(ndJsonStream(Writable.toWeb(child.stdin), Readable.toWeb(messages) as ReadableStream<Uint8Array>));
   const { agent } = connection;

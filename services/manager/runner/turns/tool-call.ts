@@ -39,7 +39,11 @@ export function readToolCall(call: ToolCallUpdate, preset: PresetName, cwd: stri
   const diffs = diffsOf(call);
   const located = new Set(call.locations?.map(({ path }) => path));
   const changed = new Set(diffs.map(({ path }) => path));
-  const named = Object.entries(input).flatMap(([name, value]) => (PATH_FIELD.test(name) ? value : []));
+  // OpenCode lists the files of a patch, with the targets of moves.
+  const files = Array.isArray(input["files"]) ? input["files"].filter(isObject) : [];
+  const named = [input, ...files]
+    .flatMap((fields) => Object.entries(fields))
+    .flatMap(([name, value]) => (PATH_FIELD.test(name) ? value : []));
   const paths = [...new Set([...located, ...changed, ...named.filter((value) => typeof value === "string")])];
   if (kind === "execute") {
     return { kind, paths, ...(preset === "gemini" ? geminiCommand(call, cwd) : commandIn(call, input, preset, cwd)) };
@@ -49,7 +53,7 @@ export function readToolCall(call: ToolCallUpdate, preset: PresetName, cwd: stri
   return {
     kind,
     paths,
-    hidesPaths: lacksDiff || (kind === "move" && paths.length < 2),
+    hidesPaths: lacksDiff || ("patchText" in input && files.length === 0) || (kind === "move" && paths.length < 2),
     deletes: diffs.some((diff) => at(diff, "_meta", "kind") === "delete"),
   };
 }
@@ -63,7 +67,8 @@ function commandIn(call: ToolCallUpdate, input: Record<string, unknown>, preset:
   const [other, ...more] = given.filter(([name]) => !PLAIN_FIELDS.has(name));
   // Codex describes a request for network access in text.
   if (more.length > 0 || (preset === "codex" && textsOf(call).length > 0)) return { command };
-  if (other === undefined) return { command, directory: cwd };
+  // OpenCode always names the directory, once it has reported the whole input.
+  if (other === undefined) return { command, directory: preset === "opencode" ? undefined : cwd };
   const [name, value] = other;
   return { command, directory: DIRECTORY_FIELDS.has(name) && typeof value === "string" ? value : undefined };
 }
