@@ -49,7 +49,10 @@ export async function expectNothingLeft({ plane, agents }: ManagedSpace, prefix:
     "agents",
     "ended.json",
     "instance",
+    "jobs",
     "lock",
+    "processes",
+    "worktrees",
   ]);
   await expect.poll(() => processesUsing(data), { timeout: 30_000 }).toEqual([]);
   const store = await connectStoreObserver(plane.state, plane.server);
