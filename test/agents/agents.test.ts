@@ -64,7 +64,7 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     questions: [
       expect.stringMatching(/waiting for your approval[^]*node add\.test\.js/),
       expect.stringMatching(
-        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Review: approved. It adds/,
+        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Review: approved. It adds[^]*Cost: .*USD \(claude\)/,
       ),
     ] as unknown[],
     exitCode: 0,

@@ -13,6 +13,7 @@ import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts
 import { isObject } from "../../../shared/protocol/base/json.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import type { RunStep } from "../../../shared/protocol/run/shapes.ts";
+import { formatCost } from "../../agents/format.ts";
 import type { Target } from "../../connection/target.ts";
 import { colourDiff } from "../../output/diff.ts";
 import type { Output } from "../../output/output.ts";
@@ -125,7 +126,10 @@ function diffLines({ out, target, runId }: Context, change: Change): string[] {
 
 function describeCost(agents: readonly AgentInfo[]): string {
   const isCounted = agents.length > 0 && agents.every(({ tokens }) => tokens !== undefined);
-  return `Cost: unknown${isCounted ? `, for ${agents.reduce((sum, { tokens = 0 }) => sum + tokens, 0)} tokens` : ""}`;
+  const total = agents.reduce((sum, { tokens = 0 }) => sum + tokens, 0);
+  const isPriced = agents.some(({ cost }) => cost !== undefined);
+  const costs = agents.map(({ agent, cost }) => `${formatCost(cost)} (${oneLine(agent)})`);
+  return `Cost: ${isPriced ? costs.join(" + ") : "unknown"}${isCounted ? `, for ${total} tokens` : ""}`;
 }
 
 async function ask(
