@@ -38,7 +38,7 @@ const SLOW = [
   "test/broker/workflow/workspace.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
-  "test/e2e/cli-{backup,conversation,login,projects,recipients,run,space-add,team,team-checks}.test.ts",
+  "test/e2e/cli-{backup,conversation,do,login,projects,recipients,run,space-add,team,team-checks}.test.ts",
   "test/fuzz/parsers.test.ts",
   "test/unit/**/*-memory.test.ts",
   "test/unit/bench/*.test.ts",
