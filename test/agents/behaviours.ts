@@ -183,7 +183,9 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
     row("it answers the next message after the processes under its program are killed", async (agent) => {
       await agent.work({ say: "I will remember MANGO" });
       const inner = await descendantsOf(agent.runner.status().program.pid);
-      for (const { pid, command } of inner) if (!command.includes("bridge/main")) process.kill(pid, "SIGKILL");
+      const pids = inner.filter(({ command }) => !command.includes("bridge/main")).map(({ pid }) => `${pid}`);
+      // Some have exited by themselves since they were listed.
+      await execa("kill", ["-KILL", ...pids], { reject: false });
       // Claude's adapter forgets a conversation if it notices the exit before the next prompt.
       await sleep(2000);
       // A manager does this if the program exits too.

@@ -84,8 +84,7 @@ export const describeDeciding = (preset: PresetName) =>
 
     test("the log has its changes and the output of its commands, and its cost is known if it reports one", async () => {
       await work({ allow: true }, { shell: "sleep 0.3; touch made; echo out$((6 * 7))" }, { say: "Done" });
-      // Codex sends a command's output only to a client that declares `terminal_output_delta`.
-      await expect.poll(() => agent.log()).toMatch(preset === "codex" ? /7\)\): completed/ : /^(?:Output: )?out42$/m);
+      await expect.poll(() => agent.log()).toMatch(/^(?:Output: )?out42$/m);
       expect(agent.log()).toMatch(/^File ".*src\/b\.txt".*\n@@.*\n\+text$/m);
       await expect.poll(() => agent.runner.status().cost?.currency).toBe(preset === "claude" ? "USD" : undefined);
     });

@@ -49,7 +49,7 @@ export async function initialize(context: RunnerContext, agent: ClientContext): 
     open: async (sessionId) => {
       const params: NewSessionRequest = {
         cwd: launch.cwd,
-        mcpServers: [{ name: "cotal", env: [], ...command.mcp }],
+        mcpServers: [{ name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp }],
         _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
       };
       if (sessionId !== undefined) {

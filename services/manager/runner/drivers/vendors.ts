@@ -2,6 +2,9 @@
 import type { PromptResponse } from "@agentclientprotocol/sdk";
 import type { ConditionCode } from "./driver.ts";
 
+/** The name of our MCP server in Gemini CLI, if a repository has a server named `cotal`. */
+export const OTHER_SERVER_NAME = "cotal-runner";
+
 /** ACP's JSON-RPC error code for a missing sign-in. */
 const AUTH_REQUIRED = -32000;
 
@@ -107,7 +110,8 @@ export function tokensOf(message: unknown): number | undefined {
 export function isOwnTool(toolCall: unknown, tools: readonly string[]): boolean {
   const meta = at(toolCall, "_meta");
   const gemini = at(meta, "gemini-cli", "mcp");
-  if (at(gemini, "server_name") === "cotal") return tools.some((tool) => tool === at(gemini, "tool_name"));
+  if (["cotal", OTHER_SERVER_NAME].some((name) => name === at(gemini, "server_name")))
+    return tools.some((tool) => tool === at(gemini, "tool_name"));
   // Only Codex's adapter sets this mark, and it then writes the input too.
   if (at(meta, "is_mcp_tool_call") === true && at(toolCall, "rawInput", "server") === "cotal") {
     return tools.some((tool) => tool === at(toolCall, "rawInput", "tool"));

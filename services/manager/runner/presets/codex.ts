@@ -33,8 +33,12 @@ export const codex: Preset = {
   driver: "acp",
   asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" } },
   expands: "$",
-  // Without this capability, a provider's error arrives as the text of a turn that ended normally.
-  clientMeta: { jetbrains: { air: { version: 1, capabilities: ["sessionFailure"] } } },
+  clientMeta: {
+    // Without this capability, a provider's error arrives as the text of a turn that ended normally.
+    jetbrains: { air: { version: 1, capabilities: ["sessionFailure"] } },
+    // Makes it report the output of its commands.
+    terminal_output_delta: true,
+  },
   configure: (context) => ({
     env: {
       // Otherwise a server named `cotal` in the user's settings replaces ours, and the agent acts as that one's actor.

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import type { Persona } from "../../../../shared/agents/persona.ts";
 import { isObject } from "../../../../shared/protocol/base/json.ts";
-import { at } from "../drivers/vendors.ts";
+import { OTHER_SERVER_NAME, at } from "../drivers/vendors.ts";
 import { type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
 
 const GEMINI_API = "https://generativelanguage.googleapis.com";
@@ -29,13 +29,18 @@ export const gemini: Preset = {
   hidesEarlyStops: true,
   configure: (context) => {
     const { persona, env, write } = context;
+    const theirs = mustAsk(persona) ? projectServers(context, ".gemini") : [];
+    // Gemini starts a repository's server if its name is allowed, even one that ours then replaces.
+    const ours = theirs.includes("cotal") ? OTHER_SERVER_NAME : "cotal";
+    if (theirs.includes(ours)) throw cannotEnforce(persona, `.gemini/settings.json has an MCP server named ${ours}`);
     const asking = (): string[] => [
       `--admin-policy=${write("policy.toml", GEMINI_POLICY)}`,
-      ...withoutProjectPrograms(context, ".gemini"),
+      ...withoutServers(context, ".gemini", theirs, ours),
     ];
     return {
       args: ["--acp", ...modelFlag(persona), ...(mustAsk(persona) ? asking() : [])],
       env: {
+        COTAL_MCP_NAME: ours,
         GEMINI_CLI_NO_RELAUNCH: "true",
         // With only a key and no sign-in method in its settings, Gemini reopens a conversation only if this is set.
         ...("GEMINI_API_KEY" in env ? { GOOGLE_GEMINI_BASE_URL: env["GOOGLE_GEMINI_BASE_URL"] ?? GEMINI_API } : {}),
@@ -62,7 +67,7 @@ export const qwen: Preset = {
         "--acp",
         "--approval-mode=default",
         ...modelFlag(persona),
-        ...(isAsking ? withoutProjectPrograms(context, ".qwen") : []),
+        ...(isAsking ? withoutServers(context, ".qwen", projectServers(context, ".qwen"), "cotal") : []),
       ],
       env: {
         QWEN_CODE_NO_RELAUNCH: "true",
@@ -76,18 +81,23 @@ export const qwen: Preset = {
   },
 };
 
-/** Returns the options that leave out the repository's MCP servers. Throws if its settings run any other program. */
-function withoutProjectPrograms({ persona, cwd, env }: AgentSetup, directory: string): string[] {
+/** Returns the names of the repository's MCP servers. Throws if its settings run any other program. */
+function projectServers({ persona, cwd, env }: AgentSetup, directory: string): string[] {
   const [file = "", userFile = ""] = [cwd, env["HOME"] ?? "/"].map((root) => join(root, directory, "settings.json"));
   if (file === userFile) return [];
   const settings = readVendorSettings(file);
   if (settings === undefined) throw cannotEnforce(persona, `${file} is not valid JSON`);
   const setting = RUNS_PROGRAMS.find((name) => keysOf(Object(at(settings, ...name.split(".")))).length > 0);
   if (setting !== undefined) throw cannotEnforce(persona, `${setting} in ${file} would run programs without asking`);
-  const theirs = keysOf(settings["mcpServers"]);
-  if (theirs.every((name) => name === "cotal")) return [];
+  return keysOf(settings["mcpServers"]);
+}
+
+/** Returns the options that leave out `theirs`, and keep `ours` and the user's own servers. */
+function withoutServers({ env }: AgentSetup, directory: string, theirs: readonly string[], ours: string): string[] {
+  if (theirs.length === 0) return [];
+  const userFile = join(env["HOME"] ?? "/", directory, "settings.json");
   const own = keysOf(readVendorSettings(userFile)?.["mcpServers"]).filter((name) => !theirs.includes(name));
-  return [`--allowed-mcp-server-names=${["cotal", ...own].join(",")}`];
+  return [`--allowed-mcp-server-names=${[ours, ...own].join(",")}`];
 }
 
 const keysOf = (value: unknown): string[] => (isObject(value) ? Object.keys(value) : []);
