@@ -46,7 +46,7 @@ const SLOW = [
   "test/unit/scripts/test.test.ts",
 ];
 
-/** Slow tests that do not fit in CI's 30 minutes. */
+/** Slow tests that CI leaves out. */
 const EXTENDED = [
   "test/broker/{manager/transfer-crash,pools/crash,trust/broker-rotation-crash}.test.ts",
   "test/e2e/{attach,tracing}.test.ts",
