@@ -90,12 +90,12 @@ test("a tool request is denied with a reason, and a declined change does not lan
 
 test("always approves a command for good, and an answer from elsewhere ends a question", async () => {
   writeFiles(home, {
-    "twice.js": `const agent = await spawn("asker", { worktree: "work" });
+    "twice.js": `const agent = await spawn("builder", { worktree: "work" });
       for (const each of range(2)) { log((await turn(agent, { name: "work", prompt: "run npm test" })).note); }
       cotal.output((await checkpoint("finish", "Finish?")).value);`,
   });
   writeFiles(state, {
-    "spaces/main/managed/personas/asker.md": `---
+    "spaces/main/managed/personas/builder.md": `---
 agent: scripted
 launchOptions: { ${EDIT_OPTION}: true }
 permissionRules: [{ decision: allow, tool: edit }]

@@ -37,8 +37,8 @@ test("A.12 start follows a run until it is answered, and show and fork report it
 }, 90_000);
 
 test("start and show say that an agent waits for an approval, or is paused", async () => {
-  await plane.json("persona", "add", program("asker.md", "---\nagent: scripted\n---\n"));
-  const source = `const agent = await spawn("asker");
+  await plane.json("persona", "add", program("builder.md", "---\nagent: scripted\n---\n"));
+  const source = `const agent = await spawn("builder");
     await turn(agent, { name: "first", prompt: "run npm test" });
     await turn(agent, { name: "second", prompt: "work 0" });`;
   const following = plane.start("run", "start", program("ask.js", source));

@@ -117,27 +117,27 @@ describe("a running agent", () => {
   });
 
   test("is told why a command was denied, and does not ask again for one that is always approved", async () => {
-    space.writePersona("asker", `command: ${JSON.stringify([process.execPath, ASKING_AGENT])}`);
-    const asker = await agents.spawn({ persona: "asker" });
-    onTestFinished(async () => void (await agents.despawn(asker)));
+    space.writePersona("builder", `command: ${JSON.stringify([process.execPath, ASKING_AGENT])}`);
+    const builder = await agents.spawn({ persona: "builder" });
+    onTestFinished(async () => void (await agents.despawn(builder)));
     const nextRequest = async () => {
       await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
       return (await approvalsOf(space.session).list())[0];
     };
-    const denied = agents.turn({ agent: asker, prompt: "make\nmake all" });
+    const denied = agents.turn({ agent: builder, prompt: "make\nmake all" });
     const { id, approval } = await nextRequest();
     expect(approval.details).toEqual({ command: "make\nmake all" });
     expect((await space.plane.run("approvals")).out).toMatch(/Run a command\n {4}\$ make\n {4}> make all\n$/);
     await space.plane.json("deny", id, "--note", "use npm");
     expect(await denied).toMatchObject({ status: "done", note: "I was told: use npm" });
 
-    const approved = agents.turn({ agent: asker, prompt: "npm test" });
+    const approved = agents.turn({ agent: builder, prompt: "npm test" });
     await space.plane.json("approve", (await nextRequest()).id, "--always");
     expect((await approved).note).toBe("allow_once");
-    expect((await agents.turn({ agent: asker, prompt: "npm test" })).note).toBe("allow_once");
-    await expect.poll(async () => (await agents.get(asker)).cost).toEqual({ amount: 1, currency: "USD" });
+    expect((await agents.turn({ agent: builder, prompt: "npm test" })).note).toBe("allow_once");
+    await expect.poll(async () => (await agents.get(builder)).cost).toEqual({ amount: 1, currency: "USD" });
     const { out } = await space.plane.run("ps");
-    expect([/^asker .* 1\.00 USD /m.test(out), /^team_lead .* unknown /m.test(out)]).toEqual([true, true]);
+    expect([/^builder .* 1\.00 USD /m.test(out), /^team_lead .* unknown /m.test(out)]).toEqual([true, true]);
   });
 
   test("withdraws its request for permission when it is interrupted", async () => {
