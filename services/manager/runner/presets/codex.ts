@@ -14,6 +14,7 @@ import { configPath } from "../environment.ts";
 import { runnerProgram } from "../files.ts";
 import type { ProxySettings } from "./codex-proxy/settings.ts";
 import {
+  type AgentSetup,
   type Environment,
   type Preset,
   type PresetContext,
@@ -25,6 +26,8 @@ import {
 
 const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
+const NO_PROXY =
+  "Cotal cannot find the codex program, so it may use your own Codex permissions and miss outages (set CODEX_PATH)";
 const LAUNCHER = '#!/bin/sh\nexec "$COTAL_CODEX_NODE" "$COTAL_CODEX_PROXY" "$@"\n';
 
 const inCodexHome = (env: Environment, file: string): string => configPath(env, "CODEX_HOME", ".codex", file);
@@ -48,14 +51,16 @@ export const codex: Preset = {
       ...proxyEnvironment(context),
     },
   }),
-  warnings: ({ persona, env }) => {
-    const directory = inCodexHome(env, "rules");
-    if (!mustAsk(persona) || !existsSync(directory)) return [];
-    return readdirSync(directory)
-      .filter((name) => name.endsWith(".rules") && allowsCommands(readTextFile(join(directory, name))))
-      .map((name) => `it runs the commands that ${join(directory, name)} allows without asking`);
-  },
+  warnings: (setup) => [...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]), ...ruleWarnings(setup)],
 };
+
+function ruleWarnings({ persona, env }: AgentSetup): string[] {
+  const directory = inCodexHome(env, "rules");
+  if (!mustAsk(persona) || !existsSync(directory)) return [];
+  return readdirSync(directory)
+    .filter((name) => name.endsWith(".rules") && allowsCommands(readTextFile(join(directory, name))))
+    .map((name) => `it runs the commands that ${join(directory, name)} allows without asking`);
+}
 
 /** A rule without a decision allows its command. */
 const allowsCommands = (rules: string): boolean =>

@@ -17,7 +17,7 @@ toolName = ["run_shell_command", "write_file", "replace", "web_fetch", "mcp_*"]
 decision = "ask_user"
 priority = 999
 `;
-const QWEN_RULES = { permissions: { ask: ["Bash", "Edit", "Write", "WebFetch"] } };
+const QWEN_ASKED_TOOLS = ["Bash", "Edit", "Write", "WebFetch"];
 
 const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
 
@@ -59,7 +59,8 @@ export const qwen: Preset = {
     const isAsking = mustAsk(persona);
     const system = (): string => {
       const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
-      const permissions = { ...(at(own, "permissions") as object), ...QWEN_RULES.permissions };
+      const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS].flat();
+      const permissions = { ...(at(own, "permissions") as object), ask };
       return write("system.json", JSON.stringify({ ...own, permissions }));
     };
     return {
