@@ -2,61 +2,10 @@
  * Every error code of the workflow language, with its default message and its fix. The first digit is the group:
  * 1 syntax, 2 names and variables, 3 arguments of steps, 4 run time, 5 journal, migration and fork, 6 simulation.
  */
-export const CODES = {
-  L1001: ["classes are not supported", "use records and functions"],
-  L1002: ["`this` is not supported", "pass the record as an argument"],
-  L1003: ["`var` is not supported", "use `const` or `let`"],
-  L1004: ["`for...in` and `in` are not supported", "use `for (const key of keys(record))` or `has(record, key)`"],
-  L1005: ["generators are not supported", "return an array"],
-  L1007: ["regular expressions are not supported", "use `contains`, `startsWith`, `split` or `replace`"],
-  L1008: ["this line break is ambiguous", "end the statement with a semicolon, or join the two lines"],
-  L1009: ["the body of a branch or loop needs braces", "wrap the body in `{ }`"],
-  L1010: ["this case falls through to the next", "end it with `break`, `continue`, `return` or `throw`"],
-  L1011: ["computed property keys are not supported", "create the record, then use `record[key]`"],
-  L1012: ["arrays cannot have holes", "write `null` for the missing element"],
-  L1013: ["`with` is not supported", "name the record in each access"],
-  L1015: ["getters and setters are not supported", "use a field or a function"],
-  L1016: ["`instanceof` is not supported", "use `typeof`, or compare a field such as `error.code`"],
-  L1017: ["labels are not supported", "move the loop into a function and use `return`"],
-  L1018: ["tagged templates are not supported", "call the function with a string"],
-  L1019: ["`new` and `super` are not supported", 'use a literal, as in `throw { message: "..." }`'],
-  L1020: [
-    "imports, exports and meta properties are not supported",
-    "use one file, and `cotal.output(value)` for its result",
-  ],
-  L1021: ["`delete` is not supported", "copy the other fields with `const { unwanted, ...rest } = record`"],
-  L1022: ["`do...while` is not supported", "use `while (true)` with `break`"],
-  L1023: ["`await` is used outside an async function", "mark the function `async`"],
-  L1024: ["`return` is used outside a function", "use `cotal.output(value)` to set the result"],
-  L1025: ["`==` and `!=` are not supported", "use `===` or `!==`"],
-  L1026: ["the comma operator is not supported", "write separate statements"],
-  L1027: ["`void` is not supported", "write `undefined`"],
-  L1028: ["`__proto__` cannot be used as a field name", "choose another name"],
-  L1029: ["this syntax is not supported", "use only the JavaScript syntax that the language reference lists"],
-  L1030: ["bigint literals are not supported", "use a number or a string"],
-  L1101: ["the source is too large or too deeply nested", "pass data as input, and split long expressions"],
+import { SYNTAX_CODES } from "./syntax-codes.ts";
 
-  L2001: ["a name is not defined", "check the spelling, or declare it with `const` or `let`"],
-  L2002: ["a declaration reuses a built-in name", "choose another name"],
-  L2003: ["a constant is assigned", "declare a variable with `let`"],
-  L2004: ["a variable is used before its declaration", "move the declaration up"],
-  L2011: ["`Promise` is not available", "use `parallel`, `race` or `fanOut`"],
-  L2012: [
-    "a JavaScript global is not available",
-    "use the library, or move the work into an endpoint and use `cotal.call`",
-  ],
-  L2013: [
-    "a step or async function is not awaited",
-    "add `await`; to run steps concurrently, use `parallel` or `fanOut`",
-  ],
-  L2031: [
-    "this value is frozen, as are all inputs and results of steps",
-    "change a copy: `{ ...record }` or `[...array]`",
-  ],
-  L2032: [
-    "a branch cannot change something created outside it",
-    "return a value from the branch and use the scope's result",
-  ],
+export const CODES = {
+  ...SYNTAX_CODES,
 
   L3011: ["an option is unknown or invalid", "use the options that the language reference lists for this function"],
   L3012: ["this step needs a name", 'add a name, such as `{ name: "review" }`'],

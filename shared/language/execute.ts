@@ -8,7 +8,7 @@ import { diagnose } from "./diagnostics.ts";
 import { Branch, toStepError } from "./engine/branch.ts";
 import { cotalRecord } from "./engine/builtins.ts";
 import { type Trace, Walk, never } from "./engine/walk.ts";
-import { LANGUAGE_VERSION } from "./pins.ts";
+import { isSupportedLanguage } from "./pins.ts";
 import type { Program } from "./program.ts";
 import { Halt } from "./runtime/meter.ts";
 import type { Execution, Host, RunResult, RunState } from "./types.ts";
@@ -50,7 +50,7 @@ export async function dryWalk(
 async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   const { walk } = root;
   const { runId, pins, journal } = walk.run;
-  if (pins.languageVersion !== LANGUAGE_VERSION) walk.halt(new Halt("L5023"));
+  if (!isSupportedLanguage(pins.languageVersion)) walk.halt(new Halt("L5023"));
   if (journal.some(({ run }) => run !== runId)) walk.halt(new Halt("L5011"));
   const outcome = walk.haltedBy
     ? undefined

@@ -5,7 +5,13 @@
 import { LanguageError, type Problem, diagnose } from "./diagnostics.ts";
 import type { Pins } from "./types.ts";
 
+/** The default language. */
 export const LANGUAGE_VERSION = "1";
+/** The language exactly as the specification defines it. */
+export const STANDARD_LANGUAGE = "2";
+
+export const isSupportedLanguage = (version: string): boolean =>
+  version === LANGUAGE_VERSION || version === STANDARD_LANGUAGE;
 
 export type PinOverrides = { readonly [Name in keyof Pins]?: Pins[Name] | undefined };
 
@@ -29,6 +35,6 @@ export function assertPins(recorded: Pins | undefined, requested: PinOverrides =
     const message = `the run's ${name} is ${recorded[name]}, not ${requested[name]}`;
     throw error({ code: name === "languageVersion" ? "L5008" : "L5009", message });
   }
-  if (recorded.languageVersion !== LANGUAGE_VERSION) throw error({ code: "L5023" });
+  if (!isSupportedLanguage(recorded.languageVersion)) throw error({ code: "L5023" });
   return recorded;
 }

@@ -9,7 +9,9 @@ import { compile, dryRun, parseScript } from "../../shared/language/index.ts";
 import { type CliResult, cli, matching } from "../support/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
-const REFERENCE = readFileSync(join(ROOT, "docs/reference/workflow-language.md"), "utf8");
+const REFERENCE = ["steps", "language", "library"]
+  .map((page) => readFileSync(join(ROOT, `docs/reference/workflow-${page}.md`), "utf8"))
+  .join("\n");
 const folder = mkdtempSync(join(tmpdir(), "cotal-simulate-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 

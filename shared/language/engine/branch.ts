@@ -6,6 +6,7 @@ import { toCotalError } from "../../protocol/base/errors.ts";
 import { isCode } from "../codes.ts";
 import { type Position, truncate } from "../diagnostics.ts";
 import { LIMITS } from "../limits.ts";
+import { STANDARD_LANGUAGE } from "../pins.ts";
 import { type Eventual, after, recover } from "../runtime/eventual.ts";
 import { Halt, type Meter } from "../runtime/meter.ts";
 import { type Context, ProgramError, describe, isPrimitive, isRecord } from "../runtime/values.ts";
@@ -26,6 +27,7 @@ const BRANCH_BYTES = 2048;
 export class Branch implements Context {
   readonly walk: Walk;
   readonly meter: Meter;
+  readonly standard: boolean;
   /** Identifies the branch within the run: its scope's step key plus its own key. Empty for the root branch. */
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
@@ -50,6 +52,7 @@ export class Branch implements Context {
   constructor(walk: Walk, path = "") {
     this.walk = walk;
     this.meter = walk.meter;
+    this.standard = walk.run.pins.languageVersion === STANDARD_LANGUAGE;
     this.path = path;
     this.clock = walk.run.pins.startedAt;
   }

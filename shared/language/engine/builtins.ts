@@ -1,30 +1,17 @@
 /** Every name that a program can use without declaring it. */
 import type { Json } from "../../protocol/base/canonical.ts";
-import { truncate } from "../diagnostics.ts";
-import { join } from "../library/arrays.ts";
-import { LIBRARY, asArray, asInteger } from "../library/functions.ts";
 import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES } from "../library/signatures.ts";
-import { assertRecordable, mapFields, serialize, toJson } from "../runtime/data.ts";
+import { assertRecordable, mapFields, toJson } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
-import { SIZE } from "../runtime/meter.ts";
-import { Fn, type Value, fault, isPrimitive } from "../runtime/values.ts";
+import { type Fn, type Value, fault } from "../runtime/values.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import type { Branch } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
 import { runCheckpoint, runEffect, runLand, runSpawn } from "./effects.ts";
-import { seededRandom } from "./journal.ts";
+import { GLOBALS, builtin } from "./globals.ts";
 import { runFanOut, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
-
-/** The engine runs all code with a `Branch` as its context. */
-function builtin(call: (args: Value[], branch: Branch) => Eventual<Value>): Fn {
-  return new Fn((args, context) => {
-    context.meter.allocate(SIZE.object);
-    context.meter.spend(1);
-    return call(args, context as Branch);
-  });
-}
 
 function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
   return builtin((args, branch) => run(parseArguments(kind, STEP_SIGNATURES[kind], args, branch), branch));
@@ -40,25 +27,9 @@ const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
   }),
 );
 
-const random = (branch: Branch): number => seededRandom(branch.walk.run.pins.seed, branch.path, branch.draws++);
-
-function randomBelow(count: number, branch: Branch): number {
-  if (count < 1) throw fault("L4016", "cannot choose from an empty range or array");
-  return Math.floor(random(branch) * count);
-}
-
-function log(args: Value[], branch: Branch): undefined {
-  const { walk, path, lastSeq } = branch;
-  const parts = args.map((arg) => (isPrimitive(arg) ? String(arg) : serialize(arg, branch)));
-  const text = truncate(join(parts, [" "], branch));
-  // If the journal already has a later step of this branch, an earlier execution has passed this line.
-  const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
-  walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
-}
-
 export const BUILTINS: ReadonlyMap<string, Value> = new Map(
   Object.entries({
-    ...LIBRARY,
+    ...GLOBALS,
     ...DESCRIPTORS,
     spawn: step("spawn", runSpawn),
     turn: effect("turn"),
@@ -73,15 +44,7 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
     race: step("race", runRace),
     fanOut: step("fanOut", runFanOut),
     conclave: step("conclave", runConclave),
-    log: builtin(log),
-    now: builtin((_args, branch) => branch.clock),
     run: builtin((_args, { walk: { run } }) => Object.freeze({ id: run.runId, startedAt: run.pins.startedAt })),
-    random: builtin((_args, branch) => random(branch)),
-    randomInt: builtin(([first, second], branch) => {
-      const start = second === undefined ? 0 : asInteger(first);
-      return start + randomBelow(asInteger(second ?? first) - start, branch);
-    }),
-    pick: builtin(([list], branch) => asArray(list)[randomBelow(asArray(list).length, branch)]),
   }),
 );
 

@@ -10,6 +10,7 @@ import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
 import type { StepKind, WaitEvent } from "../types.ts";
 import { Duration } from "./duration.ts";
+import { StepName } from "./step-name.ts";
 
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
@@ -73,13 +74,7 @@ const Fact = z.strictObject({
     .optional(),
 });
 
-const optionalName: Field = {
-  schema: z
-    .string()
-    .max(64)
-    .regex(/^[a-z0-9]+(?:-[a-z0-9]+)*$/, 'expected kebab-case, such as "code-review"'),
-  code: "L3014",
-};
+const optionalName: Field = { schema: StepName, code: "L3014" };
 const name: Field = { ...optionalName, required: true };
 const agent: Field = { schema: Agent };
 const channel: Field = { schema: Channel };

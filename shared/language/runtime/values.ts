@@ -21,6 +21,8 @@ export type ValueRecord = { [key: string]: Value };
 export type Context = {
   /** Charges work and allocations to the run's computation and memory budgets. */
   readonly meter: Meter;
+  /** Whether the run is pinned to the standard language. */
+  readonly standard: boolean;
   /** The number of enclosing concurrent scopes. */
   readonly depth: number;
   /** The number of unfinished function calls. */

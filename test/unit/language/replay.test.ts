@@ -197,7 +197,7 @@ test("F2.03 an unusable journal or language version releases the run", async () 
   const { run } = host;
   const broken = {
     L5011: { ...run, runId: "other" },
-    L5023: { ...run, pins: { ...run.pins, languageVersion: "2" } },
+    L5023: { ...run, pins: { ...run.pins, languageVersion: "3" } },
     L5024: { ...run, journal: run.journal.map((entry) => ({ ...entry, result: "\ud800" })) },
   };
   for (const [code, state] of Object.entries(broken)) {
