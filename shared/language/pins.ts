@@ -10,6 +10,9 @@ export const LANGUAGE_VERSION = "1";
 /** The language exactly as the specification defines it. */
 export const STANDARD_LANGUAGE = "2";
 
+/** Raised by a release that corrects what a program computes. A run keeps the behaviour that it started with. */
+export const REVISION = 1;
+
 export const isSupportedLanguage = (version: string): boolean =>
   version === LANGUAGE_VERSION || version === STANDARD_LANGUAGE;
 
@@ -23,6 +26,7 @@ export function resolvePins(runId: string, startedAt: number, overrides: PinOver
     stepBudget: overrides.stepBudget ?? 1_000_000,
     effectCeiling: overrides.effectCeiling ?? 10_000,
     languageVersion: overrides.languageVersion ?? LANGUAGE_VERSION,
+    revision: overrides.revision ?? REVISION,
   });
 }
 

@@ -21,6 +21,8 @@ export type Pins = {
   /** Maximum number of steps in the journal. */
   readonly effectCeiling: number;
   readonly languageVersion: string;
+  /** The engine's `REVISION` when the run started. It is 0 for a run that started before revisions were recorded. */
+  readonly revision: number;
 };
 
 /** An error or warning about a program. Lines and columns count from 1. */

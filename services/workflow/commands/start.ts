@@ -92,8 +92,9 @@ async function createRun(host: HostContext, row: RunRow, { source, input = null,
     );
   }
   const entries = await fork?.journal(runId);
-  const pins = fork?.pins ?? resolvePins(runId, createdAt, seed === undefined ? {} : { seed });
+  const { revision, ...pins } = fork?.pins ?? resolvePins(runId, createdAt, seed === undefined ? {} : { seed });
   const spec: RunSpec = { v: 1, run: runId, pins, createdAt, forkedFrom };
+  row.revision = revision;
   await admitRun(host, { runId, starter });
   await Promise.all([
     host.store.workflow.create(workflowKey.program(runId, row.programHash), { source, input }),

@@ -13,7 +13,7 @@ import type { RunEnd, RunRow, Wake } from "../../../shared/protocol/run/rows.ts"
 import type { RunError } from "../../../shared/protocol/run/shapes.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
 import { runErrorOf } from "../effects/failures.ts";
-import { readProgram } from "../store/programs.ts";
+import { pinsOf, readProgram } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
@@ -60,7 +60,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
       : journal.append(entry).then(() => recordStepSpan(row, entry));
   const execution = execute(
     host.compile(source, row.name),
-    { runId: row.runId, pins: run.spec.pins, input, journal: [...journal.stored.entries] },
+    { runId: row.runId, pins: pinsOf(run.spec, row), input, journal: [...journal.stored.entries] },
     { ...dispatcher.effects, now: host.now, append, log: log.add },
   );
   const decide = (): Stop | undefined => {

@@ -1,6 +1,6 @@
 /** Reads and compiles the programs of runs. */
 import { LRUCache } from "lru-cache";
-import { type Program, type RunState, compile } from "../../../shared/language/index.ts";
+import { type Pins, type Program, type RunState, compile } from "../../../shared/language/index.ts";
 import { type Json, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
 import { ProgramRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
@@ -27,6 +27,8 @@ export async function readProgram({ workflow }: Store, { runId, programHash }: R
   return { source, input: input as Json };
 }
 
+export const pinsOf = ({ pins }: RunSpec, { revision = 0 }: RunRow): Pins => ({ ...pins, revision });
+
 /** Reads everything needed to replay a run without driving it. `position` is the journal's last stream sequence. */
 export async function readRunState(
   store: Store,
@@ -38,5 +40,5 @@ export async function readRunState(
     store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
     readJournal(store, runId),
   ]);
-  return { ...program, runId, pins: spec.value.pins, journal: entries, position: lastSeq };
+  return { ...program, runId, pins: pinsOf(spec.value, row), journal: entries, position: lastSeq };
 }

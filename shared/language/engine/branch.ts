@@ -28,6 +28,7 @@ export class Branch implements Context {
   readonly walk: Walk;
   readonly meter: Meter;
   readonly standard: boolean;
+  readonly legacy: boolean;
   /** Identifies the branch within the run: its scope's step key plus its own key. Empty for the root branch. */
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
@@ -53,6 +54,7 @@ export class Branch implements Context {
     this.walk = walk;
     this.meter = walk.meter;
     this.standard = walk.run.pins.languageVersion === STANDARD_LANGUAGE;
+    this.legacy = walk.run.pins.revision === 0;
     this.path = path;
     this.clock = walk.run.pins.startedAt;
   }

@@ -23,6 +23,8 @@ export type Context = {
   readonly meter: Meter;
   /** Whether the run is pinned to the standard language. */
   readonly standard: boolean;
+  /** Whether the run started before revision 1 (see `pins.ts`), and so must compute and be charged as it was then. */
+  readonly legacy: boolean;
   /** The number of enclosing concurrent scopes. */
   readonly depth: number;
   /** The number of unfinished function calls. */

@@ -56,6 +56,8 @@ export const RunRow = z.looseObject({
   v: z.literal(1),
   /** Distinguishes the starter from a later actor of the same name. */
   starterUid: z.string(),
+  /** The run's `revision` pin. The specification's record of the other pins allows no more fields. Absent means 0. */
+  revision: count.optional(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
   /** The W3C trace contexts of the run's span and of the request that started it. Absent if tracing was off. */
