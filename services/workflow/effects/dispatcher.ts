@@ -125,7 +125,7 @@ export function createDispatcher(run: EffectContext): Dispatcher {
 async function advance(run: EffectContext, request: EffectRequest, effect: OpenEffect): Promise<Progress> {
   try {
     const progress = await effectOf(request.kind).advance(run, request);
-    effect.retry = undefined;
+    effect.retry = progress.status === "waiting" ? progress.retry : undefined;
     return progress;
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;

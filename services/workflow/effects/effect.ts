@@ -1,7 +1,7 @@
 /** The interface between the dispatcher and each kind of effect. */
 import type { EffectKind, EffectOutcome, EffectRequest, JournalEntry } from "../../../shared/language/types.ts";
 import type { Json } from "../../../shared/protocol/base/canonical.ts";
-import type { Wake } from "../../../shared/protocol/run/rows.ts";
+import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
 import type { LoadedRun } from "../driver/loaded-run.ts";
 
 /** `entries` grows as the journal does. */
@@ -9,7 +9,8 @@ export type EffectContext = LoadedRun & { readonly entries: readonly JournalEntr
 
 /** An effect's outcome, or the time or messages that it is waiting for. */
 export type Progress = EffectOutcome | Waiting;
-export type Waiting = Wake & { readonly status: "waiting" };
+/** `retry` says why the effect waits, if it will try again after a failure. */
+export type Waiting = Wake & { readonly status: "waiting"; readonly retry?: RunRow["retry"] };
 
 /** What the journal says about a step. It must be enough to stop it, because the program may no longer replay. */
 export type RecordedStep = { readonly requestId: string; readonly external: Json | undefined };
