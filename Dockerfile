@@ -14,9 +14,10 @@ RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --igno
 FROM $NODE_IMAGE AS web
 WORKDIR /app
 COPY package.json package-lock.json tsconfig.json ./
+RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts --no-audit --no-fund --loglevel=error
+COPY shared ./shared
 COPY console/web ./console/web
-RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts --no-audit --no-fund --loglevel=error && \
-    node node_modules/vite/bin/vite.js build console/web && rm -rf node_modules
+RUN node node_modules/vite/bin/vite.js build console/web
 
 FROM $NODE_IMAGE AS app
 WORKDIR /app
