@@ -67,7 +67,9 @@ beforeAll(async () => {
     descriptor.commands.map(({ name, inputDigest, outputDigest }) => [name, { inputDigest, outputDigest }]),
   );
 }, 60_000);
-beforeEach(() => {
+beforeEach(async () => {
+  // A caller can get its reply before the copy of its request arrives here.
+  await root.flush();
   all.messages.length = 0;
 });
 afterAll(async () => {
