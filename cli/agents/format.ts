@@ -1,5 +1,7 @@
 /** Formats managed agents for output. */
 import type { AgentInfo } from "../../shared/protocol/api/manager-shapes.ts";
+import type { Usage } from "../../shared/protocol/api/usage.ts";
+import type { RunUsage } from "../../shared/protocol/run/shapes.ts";
 import type { Item, Output } from "../output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../output/text.ts";
 import { formatAge, withIsoTimestamps } from "../output/time.ts";
@@ -14,6 +16,17 @@ export function agentItem(agent: AgentInfo): Item {
 export function formatCost(cost: AgentInfo["cost"]): string {
   if (cost === undefined) return "unknown";
   return `${cost.amount < 0.01 ? "<0.01" : cost.amount.toFixed(2)} ${oneLine(cost.currency)}`;
+}
+
+export const usageCells = ({ tokens, cost }: Usage): string[] => [String(tokens ?? "unknown"), formatCost(cost)];
+
+/** Returns what each of a run's agents has used, and the total if there are several. */
+export function usageTable({ agents, ...total }: RunUsage): string[] {
+  const rows = agents.map((each) => [oneLine(each.agent), ...usageCells(each)]);
+  return tableWithHeader(
+    ["agent", "tokens", "cost"],
+    rows.length > 1 ? [...rows, ["total", ...usageCells(total)]] : rows,
+  );
 }
 
 export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): string[] {

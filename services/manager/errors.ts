@@ -6,8 +6,12 @@ import { isUnreachable } from "../../shared/service/wait.ts";
 import type { Failure } from "./runner/control/protocol.ts";
 
 /** The error with which a spawn, turn or ask ends. Its detail makes `isTransient` false, whatever its code. */
-export function agentError(reason: AgentFailure, { code, message, next }: Failure): CotalError {
-  const details = [{ kind: AGENT_FAILURE, reason }];
+export function agentError(
+  reason: AgentFailure,
+  { code, message, next }: Failure,
+  more: CotalError["details"] = [],
+): CotalError {
+  const details = [{ kind: AGENT_FAILURE, reason }, ...more];
   return new CotalError(code, message, next === undefined ? { details } : { next, details });
 }
 

@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/protocol/run/shapes.ts";
+import { usageCells, usageTable } from "../../agents/format.ts";
 import { Exit, wholeNumber } from "../../exit.ts";
 import type { Output } from "../../output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../output/text.ts";
@@ -99,6 +100,7 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
   const from = Math.min(run.createdAt, steps[0]?.startedAt ?? Infinity);
   const to = Math.max(run.endedAt ?? Date.now(), from + 1);
   const column = (at: number): number => Math.min(BAR_WIDTH - 1, Math.floor(((at - from) / (to - from)) * BAR_WIDTH));
+  const hasUsage = steps.some(({ usage }) => usage !== undefined);
   const rows = steps.map((step) => {
     const { startedAt, endedAt = to } = step;
     const bar = ""
@@ -112,11 +114,18 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
       stepState(out, step),
       bar,
       formatDuration(endedAt - startedAt),
+      ...(step.usage ? usageCells(step.usage) : hasUsage ? ["", ""] : []),
       stepDetail(step),
     ];
   });
   for (const step of steps) out.item(stepItem(step));
-  out.lines(...tableWithHeader(["line", "step", "state", "timeline", "took", "result"], rows));
+  out.lines(
+    ...tableWithHeader(
+      ["line", "step", "state", "timeline", "took", ...(hasUsage ? ["tokens", "cost"] : []), "result"],
+      rows,
+    ),
+  );
   for (const { text } of run.log) out.item({ kind: "log", text }, `log: ${indented(text, 5)}`);
   if (rows.length > 0) out.lines("");
+  if (run.usage !== undefined) out.lines(...usageTable(run.usage), "");
 }

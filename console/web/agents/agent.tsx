@@ -7,7 +7,7 @@ import { useAction, useLive, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
 import { Badge, Empty, Facts, Header, Loaded, Problem } from "../ui/elements.tsx";
 import { Feed } from "../ui/feed.tsx";
-import { capitalise, clock, shortId } from "../ui/format.ts";
+import { capitalise, clock, money, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 import { Markdown } from "../ui/markdown.tsx";
 
@@ -36,7 +36,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
     Turns: agent.turns,
     Restarts: agent.restarts,
     Tokens: agent.tokens?.toLocaleString() ?? "not reported",
-    Cost: agent.cost === undefined ? "unknown" : `${agent.cost.amount.toFixed(4)} ${agent.cost.currency}`,
+    Cost: money(agent.cost),
     Branch: agent.worktree?.branch,
     Started: (
       <>

@@ -8,7 +8,7 @@ import { type Me, call } from "../data/api.ts";
 import { useAction, useLive } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
 import { Badge, Choices, Empty, Facts, Header, Json, Loaded, Problem, Search, useNow } from "../ui/elements.tsx";
-import { clock, duration, shortId } from "../ui/format.ts";
+import { clock, duration, money, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 import { Source, StepPanel } from "./step-panel.tsx";
 import { useSteps } from "./steps.ts";
@@ -53,6 +53,8 @@ function Summary({ run, me }: { run: Run; me: Me }): VNode {
   const facts = {
     Started: `${clock(createdAt)} by ${run.schedule ?? shortId(run.startedBy, me)}`,
     Duration: duration((endedAt ?? now) - createdAt),
+    Tokens: run.usage && (run.usage.tokens?.toLocaleString() ?? "unknown"),
+    Cost: run.usage && money(run.usage.cost),
     ID: runId,
     "Forked from": forkedFrom && (
       <a href={`${pathOf("runs", forkedFrom.run)}?step=${encodeURIComponent(forkedFrom.step)}`}>{forkedFrom.run}</a>

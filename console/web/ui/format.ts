@@ -27,3 +27,6 @@ export const shortId = (id: string, { owner }: Me): string =>
 
 export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
+
+export const money = (cost: { amount: number; currency: string } | undefined): string =>
+  cost === undefined ? "unknown" : `${cost.amount.toFixed(4)} ${cost.currency}`;

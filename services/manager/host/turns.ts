@@ -3,10 +3,11 @@
  * Also enforces the spawn's `permits`, which limit the number of these turns and the time since the spawn.
  */
 import { isCode } from "../../../shared/broker/errors.ts";
+import { AGENT_USAGE } from "../../../shared/protocol/api/usage.ts";
 import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
-import type { TurnOutcome } from "../runner/control/protocol.ts";
+import type { TurnResult } from "../runner/control/protocol.ts";
 import { notAcceptedError, senderFilter } from "../runner/turns/accept.ts";
 import type { Agent } from "./agent.ts";
 
@@ -54,7 +55,7 @@ const permitError = (name: string, what: string): CotalError =>
   });
 
 /** Returns `undefined` if the turn has not ended yet, or must be repeated on the next runner. */
-async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number): Promise<TurnOutcome | undefined> {
+async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number): Promise<TurnResult | undefined> {
   const runner = agent.readyRunner;
   const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
   if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
@@ -77,20 +78,22 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
   }
 }
 
-function resultOf(name: string, outcome: TurnOutcome): HostResult<"turn"> {
+function resultOf(name: string, outcome: TurnResult): HostResult<"turn"> {
+  const { usage } = outcome;
   switch (outcome.status) {
     case "answered":
-      return { value: outcome.value };
+      return { value: outcome.value, usage };
     case "done":
     case "blocked":
     case "handoff":
-      return { status: outcome.status, to: outcome.to, note: outcome.note };
+      return { status: outcome.status, to: outcome.to, note: outcome.note, usage };
     default: {
       const message = `${name} did not complete the turn: ${outcome.note}`;
       const [code, next] = [ErrorCode.FailedPrecondition, `read cotal logs ${name}`];
+      const details = usage === undefined ? [] : [{ kind: AGENT_USAGE, usage }];
       throw outcome.status === "unanswered"
-        ? agentError("no-answer", { code, message, next })
-        : new CotalError(code, message, { next });
+        ? agentError("no-answer", { code, message, next }, details)
+        : new CotalError(code, message, { next, details });
     }
   }
 }

@@ -1,4 +1,5 @@
 /** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { type StepView, describeSteps, foldJournal } from "../../../shared/language/index.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
@@ -8,9 +9,11 @@ import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
 import { waitForRow } from "../store/run-table.ts";
+import { readRunUsage, readStepUsage } from "../store/usage.ts";
 import { accessOf, requireRun } from "./access.ts";
 
 const DEFAULT_PAGE = 50;
+const READ_CONCURRENCY = 16;
 const STUCK_FAILURES = 5;
 /** A page ends with the step that takes its total size past this. */
 const PAGE_BYTES = 192 * 1024;
@@ -41,12 +44,13 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
   const hasStopped = ({ end, paused }: RunRow): boolean => end !== undefined || paused !== undefined;
   if (timeoutMs !== undefined) await waitForRow(table, runId, hasStopped, { timeoutMs, signal: stopping });
   const row = table.cached(runId) ?? first;
-  const [output, log, program] = await Promise.all([
+  const [output, log, program, usage] = await Promise.all([
     row.end?.state === "completed"
       ? store.workflow.read(workflowKey.output(runId, row.programHash), OutputRow)
       : undefined,
     store.workflow.read(workflowKey.log(runId), LogRow),
     args.program === true ? readProgram(store, row) : undefined,
+    readRunUsage(store, runId),
   ]);
   return {
     ...summariseRun(row),
@@ -54,6 +58,7 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     stopping: row.end !== undefined && row.cleanedUp !== true,
     log: log?.value.lines ?? [],
     program,
+    usage,
   };
 }
 
@@ -68,10 +73,17 @@ export async function listSteps(host: HostContext, caller: Caller, args: shape.S
   let bytes = 0;
   for (const { index, step } of matches) {
     if (index < cursor) continue;
-    if (page.steps.length === limit || bytes > PAGE_BYTES) return { ...page, cursor: index };
+    if (page.steps.length === limit || bytes > PAGE_BYTES) {
+      page.cursor = index;
+      break;
+    }
     page.steps.push(step);
     bytes += Buffer.byteLength(JSON.stringify(step));
   }
+  const turns = page.steps.filter((step) => (step.kind === "turn" || step.kind === "ask") && step.state !== "pending");
+  await mapConcurrent(turns, READ_CONCURRENCY, async (step) => {
+    step.usage = await readStepUsage(host.store, row.runId, step.key);
+  });
   return page;
 }
 

@@ -16,11 +16,13 @@ import {
   SpawnArgs,
   TurnResult,
 } from "../../../shared/protocol/api/manager-shapes.ts";
+import { AGENT_USAGE, Usage } from "../../../shared/protocol/api/usage.ts";
 import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
 import { ErrorCode, badRequest, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
+import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
 import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
@@ -47,6 +49,8 @@ const LANGUAGE_CODES: Partial<Record<AgentFailure, string>> = {
 const Spawned = z.object({ name: z.string(), run: z.string(), join: z.array(z.string()) });
 /** Recorded with a `conclave` step. `guests` are the members that did not join the channel when they were spawned. */
 const Conclave = z.object({ channel: z.string(), guests: z.array(z.string()) });
+
+const TurnStep = TurnResult.omit({ usage: true });
 
 const shortId = (requestId: string): string => digestHex(digestOf(requestId)).slice(0, 10);
 const conclaveChannel = (runId: string, name: string): string => `conclave.${runId}.${name}`;
@@ -141,9 +145,8 @@ export async function despawnAgents(run: EffectContext): Promise<void> {
 export const despawn: Effect<"despawn"> = {
   advance: async (run, { input: { agent: name } }) => {
     try {
-      const args = { agent: { name }, reason: "its workflow run despawned it" };
-      const { data } = await (await run.client()).call(endpoint, "despawn", args);
-      if (AgentInfo.parse(data).state === "stopping") return waiting({ at: run.host.now() + SLOW_START.pollMs });
+      const { state } = await callAgent(run, "despawn", name, "its workflow run despawned it");
+      if (state === "stopping") return waiting({ at: run.host.now() + SLOW_START.pollMs });
     } catch (thrown) {
       // The manager forgets an agent some time after it has ended.
       if (!isCode(thrown, ErrorCode.NotFound)) throw thrown;
@@ -153,7 +156,33 @@ export const despawn: Effect<"despawn"> = {
 };
 
 const endAgent = (run: EffectContext, name: string, reason: string): Promise<unknown> =>
-  callManager(run, "despawn", { agent: { name }, reason }).catch(ignoreRejection);
+  callAgent(run, "despawn", name, reason).catch(ignoreRejection);
+
+/** Also stores what the agent has used so far, because the manager forgets an agent some time after it has ended. */
+async function callAgent(
+  run: EffectContext,
+  command: "inspect" | "despawn",
+  name: string,
+  reason?: string,
+): Promise<AgentInfo> {
+  const agent = AgentInfo.parse((await (await run.client()).call(endpoint, command, { agent: { name }, reason })).data);
+  if (agent.turns > 0 || command === "inspect") await saveAgentUsage(run.host.store, run.row.runId, name, agent);
+  return agent;
+}
+
+async function saveUsage(
+  run: EffectContext,
+  { key, requestId, input }: EffectRequest<"turn" | "ask">,
+  goal: EndedGoal,
+): Promise<void> {
+  const detail = goal.error?.details?.find(({ kind }) => kind === AGENT_USAGE);
+  const usage = z.object({ usage: Usage }).safeParse(goal.data ?? detail).data?.usage ?? {};
+  await Promise.all([
+    saveStepUsage(run.host.store, run.row.runId, key, requestId, usage),
+    // An outage of the manager must not hold up a finished turn. The agent's total is unknown until it is read again.
+    callAgent(run, "inspect", input.agent).catch(() => saveAgentUsage(run.host.store, run.row.runId, input.agent, {})),
+  ]);
+}
 
 const callManager = async (run: EffectContext, command: string, args: object): Promise<unknown> =>
   (await run.client()).call(endpoint, command, args);
@@ -178,11 +207,11 @@ const prompting: Effect<"turn" | "ask"> = {
       ...(request.kind === "ask" && { schema: request.input.schema }),
     });
     for (const { id } of notices) await markConsumed(run, agent, id, request.key);
-    return replyOf(request.kind, goal);
+    return replyOf(run, request, goal);
   },
   peek: async (run, request) => {
     const goal = await readGoal(run, { ...request, endpoint });
-    return goal?.status === "ended" && goal.state !== "cancelled" ? replyOf(request.kind, goal) : undefined;
+    return goal?.status === "ended" && goal.state !== "cancelled" ? replyOf(run, request, goal) : undefined;
   },
   stop: stopGoal,
 };
@@ -190,11 +219,16 @@ const prompting: Effect<"turn" | "ask"> = {
 export const turn: Effect<"turn"> = prompting;
 export const ask: Effect<"ask"> = prompting;
 
-function replyOf(kind: "turn" | "ask", goal: GoalProgress): Progress {
+async function replyOf(
+  run: EffectContext,
+  request: EffectRequest<"turn" | "ask">,
+  goal: GoalProgress,
+): Promise<Progress> {
   if (goal.status === "waiting") return goal;
+  await saveUsage(run, request, goal);
   const { state, data, at } = goal;
   if (state === "succeeded")
-    return succeeded(kind === "ask" ? AskResult.parse(data).value : { ...TurnResult.parse(data), at }, at);
+    return succeeded(request.kind === "ask" ? AskResult.parse(data).value : { ...TurnStep.parse(data), at }, at);
   // The engine counts a `null` answer as one failed attempt of the `ask`.
   return reasonOf(goal) === "no-answer" ? succeeded(null, at) : failureOf(goal);
 }

@@ -17,6 +17,7 @@ export type {
   RunState,
   RunStep,
   RunSummary,
+  RunUsage,
   Schedule,
   StartArgs,
   StepPage,

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID, MAX_CHANNEL_LENGTH, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../base/grammar.ts";
 import { unlisted } from "../contract/unlisted.ts";
+import { Usage } from "./usage.ts";
 
 export const MAX_PERSONA_CHARACTERS = 65_536;
 /** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
@@ -95,7 +96,7 @@ export const AgentInfo = z.object({
   /** Model tokens used. Present if the agent program reports its usage. */
   tokens: count.optional(),
   /** What the agent program says that its model has cost so far, with a currency such as `USD`. Absent if unknown. */
-  cost: unlisted(z.object({ amount: z.number().nonnegative(), currency: z.string() })),
+  cost: unlisted(Usage.shape.cost.unwrap()),
   /** The instance id of its manager. */
   manager: uid,
   /** As `owner.actor`. */
@@ -166,6 +167,8 @@ export const TurnResult = z.object({
   status: z.enum(["done", "blocked", "handoff"]),
   to: z.string().optional(),
   note: z.string().optional(),
+  /** What the turn used, including any retries. */
+  usage: unlisted(Usage),
 });
 export type TurnResult = z.infer<typeof TurnResult>;
 
@@ -178,7 +181,7 @@ export const AskArgs = TurnArgs.extend({
 });
 export type AskArgs = z.infer<typeof AskArgs>;
 /** The result of `Agents.ask`. `value` has the fields of the requested `schema`. */
-export const AskResult = z.object({ value: z.record(z.string(), z.unknown()) });
+export const AskResult = z.object({ value: z.record(z.string(), z.unknown()), usage: unlisted(Usage) });
 export type AskResult = z.infer<typeof AskResult>;
 
 /** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */

@@ -1,6 +1,8 @@
 /** Arguments and replies of the `workflow` endpoint. Times are epoch milliseconds. */
 import { z } from "zod";
+import { Usage } from "../api/usage.ts";
 import { ID_TOKEN, OWNER_TOKEN } from "../base/grammar.ts";
+import { unlisted } from "../contract/unlisted.ts";
 
 const count = z.int().nonnegative();
 const runId = z.string().regex(ID_TOKEN);
@@ -49,6 +51,10 @@ export type RunSummary = z.infer<typeof RunSummary>;
 export const RunLogLine = z.object({ id: z.string(), at: count, text: z.string() });
 export type RunLogLine = z.infer<typeof RunLogLine>;
 
+/** What a run's agents have used, in total and one by one. A total is absent if it is unknown for any agent. */
+export const RunUsage = Usage.extend({ agents: z.array(Usage.extend({ agent: z.string() })) });
+export type RunUsage = z.infer<typeof RunUsage>;
+
 /** A workflow run with its output and log. */
 export const Run = RunSummary.extend({
   /** The value passed to `cotal.output`. `null` until the run has completed. */
@@ -58,6 +64,8 @@ export const Run = RunSummary.extend({
   /** The most recent lines that the program wrote with `log`. */
   log: z.array(RunLogLine),
   program: z.object({ source: z.string(), input: z.unknown() }).optional(),
+  /** Updated when a turn or an agent ends. Absent until then. */
+  usage: unlisted(RunUsage),
 });
 export type Run = z.infer<typeof Run>;
 
@@ -82,6 +90,8 @@ export const RunStep = z.object({
   endedAt: count.optional(),
   /** When the step stops waiting. */
   deadline: count.optional(),
+  /** What a finished `turn` or `ask` used. */
+  usage: unlisted(Usage),
 });
 export type RunStep = z.infer<typeof RunStep>;
 

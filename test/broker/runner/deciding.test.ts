@@ -127,9 +127,11 @@ test("cost adds up over restarts and conversations, and is unknown until it is r
   await restart();
   // The program's total first continues, and then starts again.
   expect([await spend(3), await spend(0.5, 1)]).toEqual([3, 4]);
+  await restart();
+  expect(await spend(0.25)).toBe(4.25);
   const status = openStatus(agent.dir);
   countCost(status, "another conversation", { amount: 5, currency: "USD" });
-  expect(status.get().cost).toEqual({ amount: 9, currency: "USD" });
+  expect(status.get().cost).toEqual({ amount: 9.25, currency: "USD" });
 });
 
 test("the log has text while it is written, plans, diffs and bounded output, without secrets", async () => {

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { agentsOf } from "../../../shared/client/agents/index.ts";
+import { type LandResult, agentsOf } from "../../../shared/client/agents/index.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { type Runs, runsOf } from "../../../shared/client/runs/index.ts";
 import { identify, isAlive } from "../../../shared/daemon/process-identity.ts";
@@ -16,6 +16,7 @@ const COMMANDS = `commands:
   setup: [sh, -c, "mkdir -p node_modules && touch node_modules/installed"]
   write: [sh, -c, 'cat > "$0"']
   test: [test, -f, node_modules/installed]
+  at-most-two: [sh, -c, 'test $(ls slot-* | wc -l) -le 2']
   hang: [sh, -c, 'echo $$ > "$0"; exec sleep 1000']
 `;
 /** Writes the file that the input names, and lands it if a person agrees. */
@@ -89,6 +90,62 @@ test("an approved change lands on a branch that has moved, and leaves no worktre
     "",
   ]);
   expect(await space.metrics("manager")).toMatch(/workspace_steps_total\{.*command="land",result="ok".*\} 1/);
+});
+
+test(
+  "five runs that land at once each land or say why not, and main passes its check after each",
+  { timeout: 180_000 },
+  async () => {
+    const source = `
+    await cotal.exec("write", { name: "write", worktree: "fix", args: [cotal.input], input: run().id });
+    const change = await cotal.diff("fix", { name: "change" });
+    await checkpoint("accept", "Land it?", { change });
+    cotal.output(await cotal.land(change, { name: "land", check: "at-most-two" }));`;
+    const before = git(space.workspace, "rev-parse", "main");
+    const files = ["same", "same", "slot-1", "slot-2", "slot-3"];
+    const ids = await Promise.all(files.map(async (input) => (await runs.start({ source, input })).runId));
+    await Promise.all(ids.map(untilAsked));
+    await Promise.all(ids.map((runId) => runs.answer(runId, { value: { approved: true } })));
+    const outputs = await Promise.all(ids.map(async (runId) => (await runs.result(runId)).output as LandResult));
+    const outcomes = outputs.map(({ reason }) => reason ?? "landed").toSorted();
+    expect(outcomes).toEqual(["check-failed", "conflict", "landed", "landed", "landed"]);
+    const commits = git(space.workspace, "rev-list", `${before}..main`).split("\n");
+    expect(commits.toSorted()).toEqual(outputs.flatMap(({ landed, commit }) => (landed ? [commit] : [])).toSorted());
+    // Files are only added, so the earlier commits pass the check if the last one does.
+    expect(git(space.workspace, "ls-files", "slot-*").split("\n")).toHaveLength(2);
+    expect(git(space.workspace, "status", "--porcelain")).toBe("");
+  },
+);
+
+test("a run reports the tokens and cost of each step and agent, and its own", { timeout: 120_000 }, async () => {
+  const agent = [process.execPath, join(import.meta.dirname, "../../support/priced-agent.mjs")];
+  space.writePersona("priced", `command: ${JSON.stringify([...agent, "--priced"])}`);
+  space.writePersona("unpriced", `command: ${JSON.stringify(agent)}`);
+  const { runId } = await runs.start({
+    source: `
+      const coder = await spawn("priced");
+      const first = await turn(coder, { name: "code", prompt: "abc" });
+      try { await ask(coder, { name: "check", prompt: "no", schema: { ok: "boolean" }, attempts: 2 }); } catch {}
+      await checkpoint("pause", "Continue?");
+      await turn(await spawn("unpriced"), { name: "review", prompt: "a" });
+      cotal.output(keys(first));`,
+  });
+  await untilAsked(runId);
+  const usd = (amount: number) => ({ amount, currency: "USD" });
+  expect((await runs.get(runId)).usage).toMatchObject({ tokens: 70, cost: usd(0.75) });
+  await approveWhenAsked(space, runId);
+  const { output, usage } = await runs.result(runId);
+  expect(output).toEqual(["status", "note", "at"]);
+  // One agent's cost is unknown, and so is the total.
+  expect([usage?.tokens, usage?.cost, usage?.agents[0]?.cost]).toEqual([80, undefined, usd(0.75)]);
+  expect((await runs.steps(runId)).steps.flatMap((step) => step.usage ?? [])).toEqual([
+    { tokens: 30, cost: usd(0.25) },
+    { tokens: 40, cost: usd(0.5) },
+    { tokens: 10 },
+  ]);
+  expect((await space.plane.run("run", "show", runId)).out).toMatch(
+    /turn code .* 30 +0\.25 USD[^]*turn review .* 10 +unknown[^]*priced_\w+ +70 +0\.75 USD\n.* 10 +unknown\ntotal +80 +unknown/i,
+  );
 });
 
 test("a denied change stays on its branch, where a fork continues", { timeout: 120_000 }, async () => {

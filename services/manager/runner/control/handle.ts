@@ -76,14 +76,14 @@ const NO_OPTIMISER = ["--no-opt", "--no-maglev"];
 export async function startRunner(directory: string, launch: Launch, env = process.env): Promise<Runner> {
   const dir = resolve(directory);
   if (liveRunner(dir) !== undefined) throw notExecuted(ErrorCode.Conflict, `${launch.access.name} is already running`);
-  const { turns, tokens } = await cleanUp(dir);
+  const { turns, tokens, cost, reportedCosts = [] } = await cleanUp(dir);
   prepareDirectories(dir, launch.user);
   const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
   const { description, tags, model } = launch.persona;
   const card = { description, tags, meta: { connector: input.command.preset, model } };
   // Only an SDK program connects by itself, so no other agent needs to read its credential.
   writeAccess(dir, { card, ...launch.access }, input.command.preset === "program" ? launch.user : undefined);
-  const status: RunnerStatus = { state: "starting", turns, tokens, permissions: [] };
+  const status: RunnerStatus = { state: "starting", turns, tokens, cost, reportedCosts, permissions: [] };
   replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
 
   const flags = input.command.preset === "terminal" ? NODE_FLAGS : [...NODE_FLAGS, ...NO_OPTIMISER];

@@ -6,6 +6,7 @@
 import type { Persona, PresetName } from "../../../../shared/agents/persona.ts";
 import type { AgentAccess } from "../../../../shared/client/auth/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process-identity.ts";
+import type { Usage } from "../../../../shared/protocol/api/usage.ts";
 import type { Json } from "../../../../shared/protocol/base/canonical.ts";
 import type { ErrorCode } from "../../../../shared/protocol/base/errors.ts";
 
@@ -81,7 +82,7 @@ export type RunnerStatus = {
   /** Totals across restarts. */
   readonly turns: number;
   readonly tokens?: number | undefined;
-  readonly cost?: { readonly amount: number; readonly currency: string } | undefined;
+  readonly cost?: Usage["cost"];
   /** The last total that was reported for each recent conversation. `cost` includes them. */
   readonly reportedCosts?: readonly (readonly [sessionId: string, amount: number])[];
   readonly permissions: readonly PermissionRequest[];
@@ -111,7 +112,7 @@ export type TurnOutcome =
   | { readonly status: "done" | "blocked" | "handoff"; readonly to?: string; readonly note?: string }
   | { readonly status: "answered"; readonly value: { readonly [field: string]: Json } }
   | { readonly status: "unanswered" | "failed" | "cancelled"; readonly note: string };
-export type TurnResult = TurnOutcome & { readonly at: number };
+export type TurnResult = TurnOutcome & { readonly at: number; readonly usage?: Usage };
 
 export type TranscriptEntry = {
   /** Increases by one per entry, across restarts. */

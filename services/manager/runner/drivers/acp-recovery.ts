@@ -62,9 +62,11 @@ export function recovering(context: RunnerContext, store: Store, first: string, 
     const result = await inCurrent(text);
     if (result.conversation === "full") {
       const retried = await inNew("was too long for the model", recentHistory(dir) + text);
-      if (retried.conversation !== "full") return retried;
+      const tokens = retried.tokens === undefined ? result.tokens : retried.tokens + (result.tokens ?? 0);
+      if (retried.conversation !== "full") return { ...retried, tokens };
       return {
         ended: "normally",
+        tokens,
         text: "",
         stoppedEarly: "the model reached its token limit, even in a new conversation",
       };

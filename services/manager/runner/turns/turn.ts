@@ -84,13 +84,14 @@ export class Turn {
     if (failures > MAX_FAILURES) return this.setAside("failed", `its turn failed or crashed ${MAX_FAILURES} times`);
     for (const input of this.inputs) queue.setFailures(input, failures);
 
+    const costBefore = status.get().cost?.amount ?? 0;
     const result = await this.#prompt();
     if (stopping.aborted) return undefined;
     const phase = this.#phase;
     this.#phase = "settling";
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     const ending = phase === "timed-out" ? timedOut : result;
-    this.#count(phase === "interrupted" ? "was interrupted" : describe(ending), result);
+    this.#count(phase === "interrupted" ? "was interrupted" : describe(ending), result, costBefore);
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
     if (ending.ended === "normally") return this.#complete(ending);
@@ -163,13 +164,16 @@ export class Turn {
     this.#context.fail(notExecuted(ErrorCode.DeadlineExceeded, "the agent did not end a cancelled turn"));
   }
 
-  #count(how: string, result: PromptResult): void {
-    const { status, store, transcript } = this.#context;
-    const { turns, tokens: total } = status.get();
+  #count(how: string, result: PromptResult, costBefore: number): void {
+    const { status, store, transcript, workflows } = this.#context;
+    const { turns, tokens: total, cost: totalCost } = status.get();
     const { tokens } = result;
+    const cost =
+      totalCost && totalCost.amount > costBefore ? { ...totalCost, amount: totalCost.amount - costBefore } : undefined;
     // A provider outage with no reported token usage does not count against the agent's limits.
     if (result.ended === "normally" || result.outage === undefined || tokens !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
+      workflows.count(this.key, { tokens, cost });
     }
     transcript.add("turn", `Turn ${turns + 1} ${how}`, tokens);
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { deferred } from "../../../../shared/async/deferred.ts";
+import { type Usage, totalUsage } from "../../../../shared/protocol/api/usage.ts";
 import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
 import type { TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
@@ -24,16 +25,19 @@ export type WorkflowTurns = {
    * An unanswered ask with attempts left is retried. `stoppedEarly` says why the agent did not finish.
    */
   readonly settleWithText: (key: string, text: string, stoppedEarly?: string) => void;
-  /** Does nothing unless `key` names an open workflow turn. */
+  /** Adds what one prompt has used to the result. This and `settle` do nothing unless `key` names an open turn. */
+  readonly count: (key: string, usage: Usage) => void;
   readonly settle: (key: string, outcome: TurnOutcome) => void;
 };
+
+type OpenTurn = { turn: WorkflowTurn; attempts: number; used: Usage[] } & ReturnType<typeof deferred<TurnResult>>;
 
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
 
 export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue): WorkflowTurns {
   const results = join(dir, AgentFile.Results);
-  const open = new Map<string, { turn: WorkflowTurn; attempts: number } & ReturnType<typeof deferred<TurnResult>>>();
+  const open = new Map<string, OpenTurn>();
   const enqueue = (key: string, turn: WorkflowTurn, problem?: string): void =>
     queue.add({
       key,
@@ -45,7 +49,8 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
   const settle: WorkflowTurns["settle"] = (key, outcome) => {
     const waiting = open.get(key);
     if (waiting === undefined) return;
-    const result = { ...outcome, at: Date.now() };
+    const usage = totalUsage(waiting.used);
+    const result = { ...outcome, at: Date.now(), ...(Object.keys(usage).length > 0 && { usage }) };
     mkdirSync(results, { recursive: true, mode: 0o700 });
     replaceFile(join(results, key), JSON.stringify(result));
     for (const old of pushBounded(store.state.results, key, MAX_STORED_RESULTS))
@@ -59,7 +64,7 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       const key = workflowKey(turn.id);
       const known = open.get(key)?.promise ?? readJson<TurnResult>(results, key);
       if (known !== undefined) return known;
-      const waiting = { turn, attempts: 0, ...deferred<TurnResult>() };
+      const waiting = { turn, attempts: 0, used: [], ...deferred<TurnResult>() };
       open.set(key, waiting);
       enqueue(key, turn);
       return waiting.promise;
@@ -73,6 +78,7 @@ export function createWorkflowTurns(dir: string, store: Store, queue: InputQueue
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
       else enqueue(key, waiting.turn, outcome.note);
     },
+    count: (key, usage) => void open.get(key)?.used.push(usage),
     settle,
   };
 }

@@ -1,0 +1,22 @@
+/** The tokens and money that an agent program reports for its model. */
+import { z } from "zod";
+
+/** A field is absent if it is unknown. The cost is the program's estimate, in a currency such as `USD`. */
+export const Usage = z.object({
+  tokens: z.int().nonnegative().optional(),
+  cost: z.object({ amount: z.number().nonnegative(), currency: z.string() }).optional(),
+});
+export type Usage = z.infer<typeof Usage>;
+
+/** Kind of the error detail `{ usage }` of a turn or ask that failed after its agent had started to work. */
+export const AGENT_USAGE = "ai.cotal.agent.usage";
+
+/** A total is unknown if any of its parts is, or if they have different currencies. */
+export function totalUsage(parts: readonly Usage[]): Usage {
+  const sum = (of: (part: Usage) => number | undefined): number =>
+    parts.reduce((total, part) => total + (of(part) ?? NaN), parts.length === 0 ? NaN : 0);
+  const currency = parts[0]?.cost?.currency ?? "";
+  const tokens = sum((part) => part.tokens);
+  const amount = sum(({ cost }) => (cost?.currency === currency ? cost.amount : undefined));
+  return { ...(tokens >= 0 && { tokens }), ...(amount >= 0 && { cost: { amount, currency } }) };
+}

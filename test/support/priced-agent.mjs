@@ -1,0 +1,19 @@
+/** An ACP agent that repeats each prompt. A prompt takes 10 tokens per character, and costs 0.25 with `--priced`. */
+import { createInterface } from "node:readline";
+
+const sessionId = "test";
+let spent = 0;
+const send = (message) => console.log(JSON.stringify({ jsonrpc: "2.0", ...message }));
+const report = (update) => send({ method: "session/update", params: { sessionId, update } });
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const { id, method, params } = JSON.parse(line);
+  if (method === "initialize") send({ id, result: { protocolVersion: 1 } });
+  if (method === "session/new") send({ id, result: { sessionId } });
+  if (method !== "session/prompt") continue;
+  const { text } = JSON.parse(params.prompt[0].text.split("\n").at(-1));
+  const cost = { amount: (spent += 0.25), currency: "USD" };
+  if (process.argv.includes("--priced")) report({ sessionUpdate: "usage_update", used: 1, size: 2, cost });
+  report({ sessionUpdate: "agent_message_chunk", content: { type: "text", text } });
+  send({ id, result: { stopReason: "end_turn", usage: { totalTokens: 10 * text.length } } });
+}
