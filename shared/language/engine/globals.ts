@@ -1,21 +1,23 @@
 /** The library, and the functions that need a branch but are not steps: the log, the clock and random values. */
 import { truncate } from "../diagnostics.ts";
 import { join } from "../library/arrays.ts";
+import { ERRORS } from "../library/errors.ts";
 import { LIBRARY, asArray, asInteger } from "../library/functions.ts";
 import { serialize } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
-import { Fn, type Value, type ValueRecord, fault, isPrimitive } from "../runtime/values.ts";
+import { Fn, type Native, type Value, type ValueRecord, fault, isPrimitive } from "../runtime/values.ts";
 import type { Branch } from "./branch.ts";
 import { seededRandom } from "./journal.ts";
 
 /** The engine runs all code with a `Branch` as its context. */
-export function builtin(call: (args: Value[], branch: Branch) => Eventual<Value>): Fn {
-  return new Fn((args, context) => {
+export function builtin(call: (args: Value[], branch: Branch) => Eventual<Value>, maxArguments = Infinity): Fn {
+  const charged: Native = (args, context) => {
     context.meter.allocate(SIZE.object);
     context.meter.spend(1);
     return call(args, context as Branch);
-  });
+  };
+  return new Fn(charged, "", { maxArguments });
 }
 
 const random = (branch: Branch): number => seededRandom(branch.walk.run.pins.seed, branch.path, branch.draws++);
@@ -45,3 +47,6 @@ export const GLOBALS: ValueRecord = {
   }),
   pick: builtin(([list], branch) => asArray(list)[randomBelow(asArray(list).length, branch)]),
 };
+
+/** JavaScript's own globals. They are not part of the standard language, and a program's variables may shadow them. */
+export const JAVASCRIPT_GLOBALS: ValueRecord = { ...ERRORS };

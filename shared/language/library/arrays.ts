@@ -4,7 +4,6 @@
  * An `Eventual` is a value or a promise of one, and `after` is its `then`.
  */
 import { LIMITS } from "../limits.ts";
-import { tooDeep } from "../runtime/data.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
@@ -17,6 +16,7 @@ import {
   fault,
   toNumber,
   toText,
+  tooDeep,
 } from "../runtime/values.ts";
 
 export type Method<T> = (self: T, args: Value[], context: Context) => Eventual<Value>;

@@ -5,7 +5,7 @@
 import { digestOf } from "../../protocol/base/canonical.ts";
 import { parseJson } from "../../protocol/base/json.ts";
 import { LIMITS } from "../limits.ts";
-import { canonical, mapFields, serialize, tooDeep } from "../runtime/data.ts";
+import { canonical, mapFields, serialize } from "../runtime/data.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
@@ -23,6 +23,7 @@ import {
   isRecord,
   toNumber,
   toText,
+  tooDeep,
 } from "../runtime/values.ts";
 import { ARRAY_METHODS, join } from "./arrays.ts";
 import { DURATION_HINT, parseDuration } from "./duration.ts";
@@ -138,7 +139,7 @@ function range([first, second]: Value[], context: Context): Value {
 
 /** Registers each array and record in a parsed JSON value, and enforces the depth limit. */
 function registerParsed(value: Value, context: Context, depth: number): void {
-  if (isPrimitive(value) || value instanceof Fn) return;
+  if (!Array.isArray(value) && !isRecord(value)) return;
   if (depth > LIMITS.valueDepth) throw tooDeep("the JSON text");
   const members = Object.values(created(value, context));
   if (!Array.isArray(value)) context.meter.allocate(members.length * SIZE.field);

@@ -1,12 +1,18 @@
 /** Implements `a.b` and `a[b]`: a record's own fields, and other values' indexes, length and built-in methods. */
+import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
   Fn,
+  Instance,
   type Value,
   assertWritable,
   describe,
+  errorTypeOf,
   fault,
+  fieldsOf,
+  isExtended,
   isNullish,
+  isPrimitive,
   isRecord,
   setField,
   toText,
@@ -27,6 +33,50 @@ export function methodOf(self: Value, name: Value): Fn | undefined {
   return typeof self === "number" ? bind(NUMBER_METHODS, self, name) : undefined;
 }
 
+/** Returns what `self[key](...)` calls. */
+export const getMethod = (self: Value, key: Value, context: Context): Value =>
+  methodOf(self, key) ?? getMember(self, key, context);
+
+/** The name of every built-in method, of any type. */
+export const METHOD_NAMES: ReadonlySet<string> = new Set(
+  [ARRAY_METHODS, STRING_METHODS, NUMBER_METHODS].flatMap((methods) => Object.keys(methods)),
+);
+
+/** The members of a global such as `Math` or `Array`, or undefined if the value is not such a global. */
+export function staticNamesOf(value: Value): string[] | undefined {
+  const members = value instanceof Fn ? value.traits?.members : value;
+  return isRecord(members) ? Object.getOwnPropertyNames(members) : undefined;
+}
+
+/** Implements `key in self`. */
+export function hasMember(key: Value, self: Value, context: Context): boolean {
+  if (isPrimitive(self)) throw fault("L4016", `cannot use \`in\` on ${describe(self)}`);
+  const name = toText(key, context);
+  return Object.hasOwn(fieldsOf(self, context), name) || getMethod(self, name, context) !== undefined;
+}
+
+/** Implements `delete self[key]`. */
+export function deleteMember(self: Value, key: Value, context: Context): true {
+  const name = toText(key, context);
+  if (!isRecord(self)) {
+    const advice = Array.isArray(self) ? "; use `splice`" : self instanceof Instance ? "; use its methods" : "";
+    throw fault(isNullish(self) ? "L4010" : "L4014", `cannot delete "${name}" of ${describe(self)}${advice}`);
+  }
+  if (!Object.hasOwn(self, name)) return true;
+  assertWritable(self, context);
+  delete self[name];
+  return true;
+}
+
+/** The keys that `for...in` and `Object.keys` list. */
+export function keysOf(self: Value, context: Context): string[] {
+  // An index becomes a new string.
+  if (typeof self === "string" || Array.isArray(self)) context.meter.allocate(self.length * SIZE.element * 2);
+  const keys = Object.keys(fieldsOf(self, context));
+  context.meter.read(keys.length * SIZE.field);
+  return keys;
+}
+
 /** Converts a key to a number if it is numeric, and otherwise to a string. */
 function toIndexOrName(key: Value, context: Context): string | number {
   if (typeof key === "number" || key === "length") return key;
@@ -37,7 +87,8 @@ function toIndexOrName(key: Value, context: Context): string | number {
 export function getMember(self: Value, key: Value, context: Context): Value {
   if (isRecord(self)) {
     const field = toText(key, context);
-    return Object.hasOwn(self, field) ? self[field] : undefined;
+    if (Object.hasOwn(self, field)) return self[field];
+    return field === "name" && isExtended(context) ? errorTypeOf(self) : undefined;
   }
   const name = toIndexOrName(key, context);
   if (isNullish(self)) throw fault("L4010", `cannot read "${name}" of ${self}`);

@@ -5,22 +5,86 @@
 import type { Json } from "../../protocol/base/canonical.ts";
 import { LIMITS } from "../limits.ts";
 import { Halt, SIZE } from "./meter.ts";
-import { type Context, Fn, type Value, type ValueRecord, defineField, fault, isOwned, isPrimitive } from "./values.ts";
+import {
+  type Context,
+  Fn,
+  Instance,
+  type Value,
+  type ValueRecord,
+  defineField,
+  describe,
+  errorTypeOf,
+  fault,
+  isExtended,
+  isOwned,
+  isPrimitive,
+  own,
+  tooDeep,
+} from "./values.ts";
 
 /**
- * Returns a frozen JSON copy of a value, and freezes the parts of the original that the current branch created.
- * Freezing other parts would be visible to concurrent branches. Throws L3041 or L3042 with the path of anything that is
- * not JSON. That path starts with `name`.
+ * Returns a frozen JSON copy of a value. A date becomes its ISO text, and an error a record with its name and message.
+ * Throws L3041 or L3042 with the path of anything else that is not JSON. That path starts with `name`.
+ *
+ * Unless the run is extended, this also freezes the parts of the original that the current branch created. Freezing
+ * other parts would be visible to concurrent branches.
  */
 export function toJson(value: Value, name: string, context: Context): Json {
-  return copyAsJson(value, [name], context);
+  return copyAsJson(value, [name], context, Object.freeze);
 }
 
-function copyAsJson(value: Value, path: (string | number)[], context: Context): Json {
+/** Like `toJson`, for a copy that the program receives. See `delivered`. */
+export function toResult(value: Value, name: string, context: Context): Json {
+  return copyAsJson(value, [name], context, (copy) => delivered(copy, context));
+}
+
+/** Gives a new array or record to the program. The current branch may change it if the run is extended. */
+export function delivered<T extends object>(value: T, context: Context): T {
+  return isExtended(context) ? own(value, context) : Object.freeze(value);
+}
+
+const CONVERSIONS = {
+  Set: "`[...set]`",
+  Map: "`Object.fromEntries(map)`",
+  Iterator: "`[...iterator]`",
+  RegExp: "`String(pattern)`",
+};
+
+function instanceAsJson(value: Instance, path: string): string {
+  if (value.kind !== "Date") {
+    throw fault("L3041", `${path} is ${describe(value)}, which is not JSON; use ${CONVERSIONS[value.kind]}`);
+  }
+  const time = Number(value.toPrimitive?.("number"));
+  if (Number.isNaN(time)) throw fault("L3041", `${path} is an invalid Date, which is not JSON`);
+  return new Date(time).toISOString();
+}
+
+/** Adds the fields of a program's own error that are not enumerable. A step's error has none. */
+function withErrorFields(record: ValueRecord): ValueRecord {
+  const name = errorTypeOf(record);
+  if (name === undefined || Object.keys(record).includes("message")) return record;
+  const { message = "", cause, errors } = record;
+  return { name, message, ...(cause !== undefined && { cause }), ...(errors !== undefined && { errors }), ...record };
+}
+
+function assertFieldName(key: string, path: (string | number)[], context: Context): void {
+  context.meter.read(key.length);
+  if (key === "__proto__" && context.standard) throw fault("L3041", `${path.join(".")} has a field named __proto__`);
+  // Repairing a name could merge two fields.
+  if (key.isWellFormed()) return;
+  throw fault("L3041", `${path.join(".")} ${context.legacy ? "" : "has a field name that "}is not valid Unicode`);
+}
+
+function copyAsJson(value: Value, path: (string | number)[], context: Context, finish: (copy: object) => void): Json {
   if (typeof value === "string") {
+    context.meter.flatten(value);
     context.meter.read(value.length);
     if (value.isWellFormed()) return value;
-    throw fault("L3041", `${path.join(".")} is not valid Unicode`);
+    // An older run may have caught this error. A recorded result was valid when it was stored, so it is damaged.
+    if (context.legacy || path[0] === "result") throw fault("L3041", `${path.join(".")} is not valid Unicode`);
+    // Slicing text can cut a character in half. As in any UTF-8 output of JavaScript, that half becomes U+FFFD.
+    context.meter.allocateString(value.length);
+    return value.toWellFormed();
   }
   if (value === null || typeof value === "boolean") return value;
   // Adding 0 turns -0 into 0, which is what a replay would read from the journal.
@@ -30,18 +94,18 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context): 
   if (path.length > LIMITS.valueDepth) throw tooDeep(String(path[0]));
   const copyMember = (member: Value, key: string | number): Json => {
     context.meter.allocate(typeof key === "number" ? SIZE.element : SIZE.field);
-    // Throws if the field name is not valid Unicode.
-    if (typeof key === "string") copyAsJson(key, path, context);
+    if (typeof key === "string") assertFieldName(key, path, context);
     path.push(key);
-    const copy = copyAsJson(member, path, context);
+    const copy = copyAsJson(member, path, context, finish);
     path.pop();
     return copy;
   };
   context.meter.spend(1);
   context.meter.allocate(SIZE.object);
-  const copy = Array.isArray(value) ? value.map(copyMember) : mapFields(value, copyMember);
-  if (isOwned(value, context)) Object.freeze(value);
-  Object.freeze(copy);
+  if (value instanceof Instance) return instanceAsJson(value, path.join("."));
+  const copy = Array.isArray(value) ? Array.from(value, copyMember) : mapFields(withErrorFields(value), copyMember);
+  if (!isExtended(context) && isOwned(value, context)) Object.freeze(value);
+  finish(copy);
   return copy;
 }
 
@@ -51,14 +115,13 @@ export function mapFields<T, R>(record: Record<string, T>, map: (value: T, key: 
   return result;
 }
 
-export const tooDeep = (name: string): Error =>
-  fault("L3041", `${name} contains itself or has more than ${LIMITS.valueDepth} levels`);
-
 /** Returns a lower bound for the length of a value's JSON text. */
 export function measure(value: Value, context: Context, depth = 0): number {
   context.meter.read(SIZE.field);
+  if (typeof value === "string") context.meter.flatten(value);
   if (isPrimitive(value)) return typeof value === "string" ? value.length + 2 : 1;
   if (value instanceof Fn) throw fault("L3042");
+  if (value instanceof Instance) throw fault("L3041", `${describe(value)} is not JSON`);
   if (depth > LIMITS.valueDepth) throw tooDeep("the value");
   context.meter.read(SIZE.object * 2);
   let length = 1;
@@ -91,7 +154,7 @@ export function assertRecordable(value: Json, name: string, context: Context): n
 /** Returns the RFC 8785 text of a value that has been measured. Unlike `canonicalJson`, it does not validate again. */
 export function canonical(value: Value): string {
   if (isPrimitive(value)) return JSON.stringify(value ?? null);
-  if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
+  if (Array.isArray(value)) return `[${Array.from(value, canonical).join(",")}]`;
   return canonicalFields(value as ValueRecord, Object.keys(value).sort());
 }
 

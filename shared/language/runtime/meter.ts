@@ -24,6 +24,9 @@ export const SIZE = { character: 2, element: 16, field: 64, object: 64 } as cons
 /** Reading or creating this many bytes costs one unit of the computation budget (`stepBudget`). */
 const BYTES_PER_UNIT = 512;
 
+/** A shorter concatenation is charged in full at once. */
+const MIN_DEFERRED_LENGTH = 256;
+
 export class Meter {
   /** The number of branches that have yielded to the event loop and not yet resumed. */
   yielding = 0;
@@ -31,6 +34,8 @@ export class Meter {
   interrupt: Error | undefined;
   readonly #pins: Pins;
   readonly #onGrowth: ((bytes: number) => void) | undefined;
+  /** How many concatenations of each length have not been charged for their characters yet. */
+  readonly #deferred = new Map<number, number>();
   #units = 0;
   #bytes = 0;
   #nextYield: number;
@@ -73,6 +78,27 @@ export class Meter {
   allocateString(length: number): void {
     if (length > LIMITS.stringLength) throw new Halt("L4102", `a string exceeds ${LIMITS.stringLength} characters`);
     this.allocate(length * SIZE.character);
+  }
+
+  /**
+   * Accounts for joining strings with `+`. V8 only links the parts, and copies their characters when the result is first
+   * read, so the characters are charged then, by `flatten`.
+   */
+  allocateConcatenation(length: number, parts: number): void {
+    if (length < MIN_DEFERRED_LENGTH || length > LIMITS.stringLength) return this.allocateString(length);
+    this.allocate(parts * SIZE.object);
+    this.#deferred.set(length, (this.#deferred.get(length) ?? 0) + 1);
+  }
+
+  /**
+   * Must precede reading the characters of a program's string. Strings have no identity, so this pays for any one
+   * concatenation of the same length: if none is left, then this string has been paid for.
+   */
+  flatten({ length }: string): void {
+    const count = length < MIN_DEFERRED_LENGTH ? undefined : this.#deferred.get(length);
+    if (!count) return;
+    this.#deferred.set(length, count - 1);
+    this.allocateString(length);
   }
 
   /** Accounts for `added` elements in an array that has `existing` ones. */

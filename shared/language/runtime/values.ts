@@ -3,7 +3,8 @@
  * A branch is one of the concurrent parts of a scope such as `parallel`.
  *
  * Invariants
- * 1. A value is a primitive, a plain array or object of values, or a `Fn`. No host function is ever a value.
+ * 1. A value is a primitive, a plain array or object of values, an `Instance` or a `Fn`. No host function is ever a
+ *    value.
  * 2. Only a record's own fields are read, so no prototype is reachable.
  * 3. A branch changes only what it created. Branches therefore cannot observe the order in which they run.
  */
@@ -14,7 +15,7 @@ import type { Eventual } from "./eventual.ts";
 import { Halt, type Meter, SIZE } from "./meter.ts";
 
 export type Primitive = undefined | null | boolean | number | string;
-export type Value = Primitive | Value[] | ValueRecord | Fn;
+export type Value = Primitive | Value[] | ValueRecord | Instance | Fn;
 export type ValueRecord = { [key: string]: Value };
 
 /** What pure code needs to know about the branch that runs it. */
@@ -35,15 +36,68 @@ export type Context = {
 
 export type Native = (args: Value[], context: Context) => Eventual<Value>;
 
+/**
+ * Whether the run has JavaScript's library and conversions. Other runs have only those of the standard language, and
+ * can catch and depend on the errors that they get instead.
+ */
+export const isExtended = ({ legacy, standard }: Context): boolean => !legacy && !standard;
+
+/** What a built-in function may have besides its code. */
+export type Traits = {
+  /** Implements `new`. */
+  readonly construct?: Native;
+  /** Implements `instanceof`. */
+  readonly hasInstance?: (value: Value) => boolean;
+  /** Static members, such as `Array.from`. */
+  readonly members?: ValueRecord;
+  /** A call that the program writes may not pass more. A callback may still get an index and an array. */
+  readonly maxArguments?: number;
+  /** Replaces `call` where the function is a callback, so that it does not take an index for an option. */
+  readonly asCallback?: Native;
+};
+
 export class Fn {
   readonly call: Native;
+  readonly traits: Traits | undefined;
   /** The text of a function that the program defines. */
   readonly source: string;
 
-  constructor(call: Native, source = "") {
+  constructor(call: Native, source = "", traits?: Traits) {
     this.call = call;
     this.source = source;
+    this.traits = traits;
   }
+}
+
+/** A `Set`, `Map`, `Date`, `RegExp` or iterator. A program reaches its state only through the library's methods. */
+export abstract class Instance {
+  abstract readonly kind: "Set" | "Map" | "Date" | "RegExp" | "Iterator";
+
+  /** The values that it keeps alive. */
+  contents(): Iterable<Value> {
+    return [];
+  }
+
+  /** Starts an iteration, if it is iterable. */
+  cursor?(): Cursor;
+
+  /** Converts it, if it has a useful conversion. */
+  toPrimitive?(hint: "string" | "number"): Primitive;
+}
+
+export const END = Symbol("end");
+/** Returns the next element of an iteration. */
+export type Cursor = (context: Context) => Value | typeof END;
+
+/** An error is a record that is listed here, with the name of its constructor. */
+const errorTypes = new WeakMap<object, string>();
+
+export const errorTypeOf = (value: Value): string | undefined =>
+  isPrimitive(value) ? undefined : errorTypes.get(value);
+
+export function markAsError<T extends ValueRecord>(record: T, type: string): T {
+  errorTypes.set(record, type);
+  return record;
 }
 
 /** Carries a value that the program can catch. */
@@ -57,39 +111,89 @@ export class ProgramError extends Error {
     super("the program threw a value");
     this.value = value;
     this.step = step;
+    if (step !== undefined && isRecord(value) && !errorTypes.has(value)) markAsError(value, "Error");
   }
 }
 
-export function fault(code: Code, message: string = CODES[code][0]): ProgramError {
-  return new ProgramError(Object.freeze({ code, kind: "runtime", message: truncate(message) }));
+/** What JavaScript throws for the same mistake. */
+const ERROR_TYPES: Partial<Record<Code, string>> = {
+  L2004: "ReferenceError",
+  L2031: "TypeError",
+  L4010: "TypeError",
+  L4011: "TypeError",
+  L4014: "TypeError",
+  L4015: "TypeError",
+  L4016: "TypeError",
+  L4017: "RangeError",
+  L4018: "TypeError",
+};
+
+export function fault(code: Code, message: string = CODES[code][0], type = ERROR_TYPES[code] ?? "Error"): ProgramError {
+  return new ProgramError(markAsError(Object.freeze({ code, kind: "runtime", message: truncate(message) }), type));
 }
 
 export const isPrimitive = (value: Value): value is Primitive => typeof value !== "object" || value === null;
 export const isNullish = (value: Value): value is null | undefined => value === null || value === undefined;
 export const isRecord = (value: Value): value is ValueRecord =>
-  !isPrimitive(value) && !Array.isArray(value) && !(value instanceof Fn);
+  !isPrimitive(value) && !Array.isArray(value) && !(value instanceof Fn) && !(value instanceof Instance);
 
 /** Names a value's type for an error message. */
 export function describe(value: Value): string {
   if (isNullish(value)) return String(value);
   if (Array.isArray(value)) return "an array";
   if (value instanceof Fn) return "a function";
+  if (value instanceof Instance) return value.kind === "Iterator" ? "an iterator" : `a ${value.kind}`;
   return typeof value === "object" ? "a record" : `a ${typeof value}`;
 }
 
-/** Checks that a value can be converted, and accounts for reading it. */
-export function primitive(value: Value, context: Context): Primitive {
-  if (typeof value === "string") context.meter.read(value.length * SIZE.character);
+export const tooDeep = (name: string): Error =>
+  fault("L3041", `${name} contains itself or has more than ${LIMITS.valueDepth} levels`);
+
+/**
+ * Converts a value as JavaScript does, and accounts for reading it. Throws where the result would be useless, such as
+ * "[object Object]".
+ */
+export function primitive(value: Value, context: Context, hint: "string" | "number" = "number", depth = 0): Primitive {
+  if (typeof value === "string") {
+    context.meter.flatten(value);
+    context.meter.read(value.length * SIZE.character);
+  }
   if (isPrimitive(value)) return value;
+  if (value instanceof Instance && value.toPrimitive) return value.toPrimitive(hint);
+  if (isExtended(context)) {
+    if (depth > LIMITS.valueDepth) throw tooDeep("the value");
+    context.meter.spend(1);
+    if (Array.isArray(value)) return joinTexts(value, ",", context, depth + 1);
+    if (isRecord(value) && errorTypes.has(value) && !hasOwnConversion(value)) {
+      const { name = errorTypes.get(value), message } = value;
+      const parts = [name, message].map((part = "") => String(primitive(part, context, "string", depth + 1)));
+      return joinTexts(parts.filter(Boolean), ": ", context);
+    }
+  }
   throw fault("L4018", `cannot convert ${describe(value)} to a string or number`);
 }
 
-export const toText = (value: Value, context: Context): string => String(primitive(value, context));
+/** JavaScript would call these fields to convert the record. */
+export const hasOwnConversion = (record: ValueRecord): boolean =>
+  Object.hasOwn(record, "toString") || Object.hasOwn(record, "valueOf");
+
+/** Like `items.join(separator)`. */
+export function joinTexts(items: readonly Value[], separator: string, context: Context, depth = 0): string {
+  context.meter.read(items.length * SIZE.element);
+  const parts = items.map((item) => String(primitive(item ?? "", context, "string", depth)));
+  const separators = Math.max(0, parts.length - 1) * separator.length;
+  context.meter.allocateString(parts.reduce((length, part) => length + part.length, separators));
+  return parts.join(separator);
+}
+
+export const toText = (value: Value, context: Context): string => String(primitive(value, context, "string"));
 export const toNumber = (value: Value, context: Context): number =>
   typeof value === "number" ? value : Number(primitive(value, context));
 
 export function equals(left: Value, right: Value, context: Context): boolean {
   if (typeof left === "string" && typeof right === "string" && left.length === right.length) {
+    context.meter.flatten(left);
+    context.meter.flatten(right);
     context.meter.read(left.length);
   }
   return left === right;
@@ -100,21 +204,58 @@ export function callable(value: Value, name: string): Fn {
   throw fault("L4011", `${name} is ${describe(value)}, not a function`);
 }
 
-/** Returns an array itself, or a string's code points. */
-export function elementsOf(value: Value, context: Context): Value[] {
+/** Returns the code to run when the library calls a function with arguments that the program did not write. */
+export function callbackOf(value: Value, name = "the callback"): Native {
+  const { call, traits } = callable(value, name);
+  return traits?.asCallback ?? call;
+}
+
+/** Returns an array itself, a string's code points, or up to `count` elements of another iterable value. */
+export function elementsOf(value: Value, context: Context, count = Infinity): Value[] {
   if (Array.isArray(value)) return value;
-  if (typeof value !== "string") throw fault("L4015", `cannot iterate over ${describe(value)}`);
-  context.meter.allocateElements(value.length);
-  return Array.from(value);
+  if (typeof value === "string") {
+    context.meter.flatten(value);
+    context.meter.allocateElements(value.length);
+    return Array.from(value);
+  }
+  const next = cursorOf(value, context);
+  const items: Value[] = [];
+  while (items.length < count) {
+    const item = next(context);
+    if (item === END) break;
+    context.meter.allocateElements(1, items.length);
+    items.push(item);
+  }
+  return items;
+}
+
+/** Starts an iteration that, as in JavaScript, sees the changes made during it. */
+export function cursorOf(value: Value, context: Context): Cursor {
+  if (value instanceof Instance && value.cursor) return value.cursor();
+  if (typeof value !== "string" && !Array.isArray(value)) {
+    throw fault("L4015", `cannot iterate over ${describe(value)}`);
+  }
+  const items = elementsOf(value, context);
+  let index = 0;
+  return () => {
+    if (index < items.length) return items[index++];
+    index = Infinity;
+    return END;
+  };
 }
 
 /** The depth of the branch that created a value. Values created outside every scope have no entry. */
 const creationDepth = new WeakMap<object, number>();
 
-/** Registers a new array, or a new record whose fields `setField` will add. */
-export function created<T extends Value[] | ValueRecord>(value: T, context: Context): T {
+/** Registers a new array or instance, or a new record whose fields `setField` will add. */
+export function created<T extends Value[] | ValueRecord | Instance>(value: T, context: Context): T {
   context.meter.allocate(SIZE.object);
   if (Array.isArray(value)) context.meter.allocateElements(value.length);
+  return own(value, context);
+}
+
+/** Like `created`, for a value whose memory has been charged. */
+export function own<T extends object>(value: T, context: Context): T {
   if (context.depth > 0) creationDepth.set(value, context.depth);
   return value;
 }
@@ -123,15 +264,21 @@ export function created<T extends Value[] | ValueRecord>(value: T, context: Cont
 export const isOwned = (value: object, { depth }: Context): boolean =>
   depth === 0 || (creationDepth.get(value) ?? 0) >= depth;
 
-/** Transfers a value that a branch has thrown to the branch's parent, so that later branches cannot change it. */
+/** Transfers a value that a branch has returned or thrown to the branch's parent, so that later branches cannot change it. */
 export function transferToParent(thrown: Value, parent: Context): void {
   const queue = [thrown];
   for (const value of queue) {
     parent.meter.read(SIZE.field);
     if (isPrimitive(value) || value instanceof Fn || (creationDepth.get(value) ?? 0) <= parent.depth) continue;
     creationDepth.set(value, parent.depth);
-    for (const member of Object.values(value)) queue.push(member);
+    for (const member of contentsOf(value)) queue.push(member);
   }
+}
+
+function contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {
+  if (value instanceof Instance) return value.contents();
+  // An error's `cause` is not enumerable.
+  return Array.isArray(value) ? Object.values(value) : Object.getOwnPropertyNames(value).map((key) => value[key]);
 }
 
 export function assertWritable(value: object, context: Context): void {
@@ -157,10 +304,18 @@ export function setField(record: ValueRecord, key: string, value: Value, context
 
 /** Copies fields as `{ ...source }` does. */
 export function copyFields(target: ValueRecord, source: Value, context: Context, except?: ReadonlySet<string>): void {
-  if (isNullish(source) || source instanceof Fn) return;
-  if (typeof source === "string") context.meter.allocateElements(source.length);
-  const fields = Object(source) as ValueRecord;
+  const fields = fieldsOf(source, context);
   for (const key of Object.keys(fields)) if (!except?.has(key)) setField(target, key, fields[key], context);
+}
+
+/** Returns an object whose own fields are those that JavaScript would list for the value. It is not a value itself. */
+export function fieldsOf(value: Value, context: Context): Readonly<ValueRecord> {
+  if (isNullish(value) || value instanceof Fn || value instanceof Instance) return {};
+  if (typeof value === "string") {
+    context.meter.flatten(value);
+    context.meter.allocateElements(value.length);
+  }
+  return Object(value) as ValueRecord;
 }
 
 export function appendAll(target: Value[], items: readonly Value[], context: Context): undefined {

@@ -39,9 +39,6 @@ test.each<[string, unknown]>([
 
 test.each([
   ["L2004", "const f = () => b; f(); const b = 1;"],
-  ["L2031", "const { input } = cotal; input.x = 1;"],
-  ["L2031", "const sent = { list: [] }; await cotal.call('e', 'c', sent, { name: 'c' }); sent.list.push(1);"],
-  ["L2031", "const reply = await cotal.call('e', 'c', {}, { name: 'c' }); reply.x = 1;"],
   ["L2031", "const shared = json; shared.parse = 1;"],
   ["L2032", "let n; const f = () => { n = 1; }; await parallel({ f });"],
   ["L2032", "const outer = []; await parallel({ f: () => { const alias = outer; alias.push(1); } });"],
@@ -56,19 +53,29 @@ test.each([
   ["L4010", "null.x;"],
   ["L4011", "({}).f();"],
   ["L4012", "assert(false);"],
-  ["L4014", "[].sort();"],
   ["L4015", "[...{}];"],
   ["L4016", "json.parse('{');"],
   ["L4016", "'x'.repeat(-1);"],
   ["L4017", "[].length = 1;"],
   ["L4018", "`${{}}`;"],
-  ["L4018", "[] + 1;"],
   ["L4019", "[][1] = 1;"],
   ["L4020", "[].map;"],
   ["L4021", "({ then: log });"],
   ["L4024", "await waitUntil(() => 1, { name: 'w', every: '1s', deadline: '1m', terminal: (x) => x });"],
 ])("F2.03 %s can be caught: %s", async (code, source) => {
   expect(await evaluate(`try { ${source} } catch (error) { cotal.output([error.code]); }`)).toEqual([code]);
+});
+
+test.each([
+  ["L2031", "const { input } = cotal; input.x = 1;"],
+  ["L2031", "const sent = { list: [] }; await cotal.call('e', 'c', sent, { name: 'c' }); sent.list.push(1);"],
+  ["L2031", "const reply = await cotal.call('e', 'c', {}, { name: 'c' }); reply.x = 1;"],
+  ["L4014", "[].sort();"],
+  ["L4018", "[] + 1;"],
+])("F2.03 an old run and the standard language throw %s: %s", async (code, source) => {
+  const program = `try { ${source} } catch (error) { cotal.output([error.code]); }`;
+  expect(await evaluate(program, {}, { revision: 0 })).toEqual([code]);
+  expect(await evaluate(program, {}, { languageVersion: "2" })).toEqual([code]);
 });
 
 test("F2.04 no value has a member of the host", async () => {
