@@ -24,7 +24,7 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
   const summary =
     findings.length === 0
       ? `No problems found${notes.length === 0 ? "" : `, but see the ${plural(notes.length, "note")}`}. Checked: ${checked.join(", ")}.`
-      : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ")}.`;
+      : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ") || "nothing"}.`;
   out.item({ kind: "doctor", findings: findings.length, checked }, summary);
   return findings.length === 0 ? Exit.Done : Exit.Findings;
 }
@@ -38,6 +38,6 @@ async function runChecks({ options, out, target: getTarget }: Invocation<object>
     return await diagnose(target, !target.hasExplicitServer, credentials, out);
   } catch (thrown) {
     if (thrown instanceof UsageError) throw thrown;
-    return { findings: [asFinding("state folder", thrown)], checked: ["state folder"] };
+    return { findings: [asFinding("state folder", thrown)], checked: [] };
   }
 }

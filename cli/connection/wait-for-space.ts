@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { servesSpace } from "../../launcher/readyz.ts";
 import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { DAEMONS, daemonsFor } from "../../shared/trust/daemons.ts";
+import { DAEMONS, type DaemonName, daemonsFor } from "../../shared/trust/daemons.ts";
 import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
 import { checkLocalExchange } from "../auth/sign-in.ts";
 import { notRunningError } from "./connect.ts";
@@ -28,10 +28,10 @@ export async function waitForSpace(target: Target): ReturnType<CommandClient["re
   return reply;
 }
 
-/** `cotal up` is ready a moment before its manager is. Does nothing if this machine's launcher runs no manager. */
-export async function waitForLocalManager(target: Target): Promise<void> {
+/** `cotal up` is ready a moment before its optional daemons are. Does nothing if the launcher does not run this one. */
+export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
   if (runningPlane(target.state)?.server !== target.server) return;
-  await retry(() => assertLocalDaemonsServe(target, ["manager"]), { timeoutMs: USUAL_WAIT_MS });
+  await retry(() => assertLocalDaemonsServe(target, [daemon]), { timeoutMs: USUAL_WAIT_MS });
 }
 
 async function assertLocalDaemonsServe(

@@ -4,8 +4,11 @@
  * Invariants
  * 1. A check that fails or cannot run produces a finding and does not stop the others.
  * 2. Every finding says what to do.
+ * 3. Only a check that ran to its end is listed as checked.
  */
 import { existsSync } from "node:fs";
+import { isCode } from "../../shared/broker/errors.ts";
+import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import { ProvisionerCommand } from "../../shared/grants/commands.ts";
 import type { Credentials } from "../../shared/client/auth/identity.ts";
 import { protocolFindings } from "../../shared/protocol/endpoint/protocol-findings.ts";
@@ -17,7 +20,7 @@ import { type ChildStatus, planeStatus } from "../../launcher/control.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { toDisplayError } from "../output/system-errors.ts";
 import { frozenGateFindings } from "./frozen-gates.ts";
-import { operatorCredentials, withClient } from "../connection/operator.ts";
+import { type CommandClient, operatorCredentials, withClient } from "../connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../connection/connect.ts";
 import { readLogin } from "../auth/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
@@ -33,7 +36,7 @@ import {
   userCredentials,
 } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
-import { waitForLocalManager } from "../connection/wait-for-space.ts";
+import { type OptionalDaemon, withDaemon } from "./optional-daemons.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
 import { type OwnAgents, checkOwnAgents } from "./own-agents.ts";
@@ -48,14 +51,20 @@ export type Diagnosis = {
 };
 
 type Results = readonly (Finding | Note)[];
-type Check = { readonly name: string; readonly run: (target: Target) => Promise<Results> };
+/** `run` returns undefined if the check does not apply. */
+type Check = {
+  readonly name: string;
+  readonly run: (target: Target) => Promise<Results | undefined>;
+  /** Set if the operator credential of an earlier version lacks the permission. */
+  readonly mayBeDenied?: true;
+};
 
 const BINARY: Check = { name: "broker binary", run: checkBinary };
 const PROCESSES: Check = { name: "daemons", run: checkProcesses };
 const SERVERS: Check = { name: "broker limits", run: checkServers };
 const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
-const SERVING: Check = { name: "serving", run: (at) => withClient(at, operatorCredentials(at), servingFindings) };
-const WORKFLOWS: Check = { name: "workflows", run: (at) => withClient(at, operatorCredentials(at), workflowFindings) };
+const SERVING = daemonCheck("serving", "serving", servingFindings);
+const WORKFLOWS = daemonCheck("workflows", "workflow", workflowFindings);
 const LIFECYCLES: Check = {
   name: "lifecycles",
   run: (at) => withClient(at, operatorCredentials(at), frozenGateFindings),
@@ -75,20 +84,15 @@ export async function diagnose(
   const isOpen = target.auth === "open";
   const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
   const signIn: Check = { name: "sign-in", run: (at) => checkSignIn(at, credentials) };
+  let own: OwnAgents | undefined;
   const checkOwn =
     out &&
-    ((): Promise<OwnAgents> =>
-      checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) }));
-  const agents: Check = {
-    name: "agents",
-    run: async (at) => {
-      // A manager that has not registered yet would be taken for no manager, and nothing would be checked.
-      await waitForLocalManager(at);
-      return credentials === undefined
-        ? withClient(at, operatorCredentials(at), (client) => managerFindings(client, checkOwn))
-        : ((await checkOwn?.())?.findings ?? []);
-    },
-  };
+    (async (): Promise<OwnAgents> =>
+      (own = await checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) })));
+  const agents: Check =
+    credentials === undefined
+      ? daemonCheck("agents", "manager", (client) => managerFindings(client, checkOwn))
+      : { name: "agents", run: async () => (await checkOwn?.())?.findings };
   const checks = [
     ...(local ? [BINARY, PROCESSES] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
@@ -99,19 +103,31 @@ export async function diagnose(
     ...(!isOpen && credentials === undefined ? [SERVING] : []),
   ];
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target)));
-  const unique = deduplicate(results.flat());
+  const unique = deduplicate(results.flatMap(({ found }) => found));
+  const sawOwn = own?.agents !== undefined;
+  const ran = checks.filter((check, index) => results[index]?.ran && (check !== agents || !credentials || sawOwn));
   return {
     findings: unique.filter((result) => result.level !== "note"),
     notes: unique.filter((result) => result.level === "note"),
-    checked: checks.map(({ name }) => name),
+    checked: [...ran.map(({ name }) => name), ...(sawOwn ? ["personas"] : [])],
   };
 }
 
-async function runCheck({ name, run }: Check, target: Target): Promise<Results> {
+function daemonCheck(name: string, daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>): Check {
+  const run: Check["run"] = (at) =>
+    withClient(at, operatorCredentials(at), (client) => withDaemon(at, client, daemon, () => check(client)));
+  return { name, run, mayBeDenied: true };
+}
+
+async function runCheck({ name, run, mayBeDenied }: Check, target: Target): Promise<{ found: Results; ran: boolean }> {
   try {
-    return await run(target);
+    const found = await run(target);
+    return { found: found ?? [], ran: found !== undefined };
   } catch (thrown) {
-    return [asFinding(name, thrown)];
+    if (!mayBeDenied || !isCode(thrown, ErrorCode.PermissionDenied))
+      return { found: [asFinding(name, thrown)], ran: false };
+    const message = `${name} could not be checked, because the operator's credential is from an earlier version`;
+    return { found: [{ check: name, level: "note", message, next: operatorRenewalAdvice(target) }], ran: false };
   }
 }
 
@@ -195,16 +211,16 @@ function childFindings(state: string, { name, health, failing, restarts }: Child
 }
 
 /** Checks the version, limits and disk use of every NATS server. */
-async function checkServers(target: Target): Promise<Results> {
+async function checkServers(target: Target): Promise<Results | undefined> {
   const { state, server } = target;
-  if (!existsSync(trustPaths(state).operatorKey)) return [];
+  if (!existsSync(trustPaths(state).operatorKey)) return undefined;
   const report = await withConnectAdvice(target, () => runTrust(TrustCommand.Servers, { state, server }));
   return [...serverFindings(report), ...serverNotes(report)];
 }
 
-async function checkOperatorCredential({ state, space: name }: Target): Promise<readonly Finding[]> {
+async function checkOperatorCredential({ state, space: name }: Target): Promise<readonly Finding[] | undefined> {
   const file = trustPaths(state).operatorCreds(name);
-  if (!existsSync(file)) return [];
+  if (!existsSync(file)) return undefined;
   const { expires } = readCredsFile(file).view;
   const secondsLeft = expires === undefined ? Number.POSITIVE_INFINITY : expires - Date.now() / 1000;
   if (!isRenewalOverdue(secondsLeft)) return [];

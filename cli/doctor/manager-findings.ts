@@ -1,6 +1,5 @@
 /** Checks the managers and their agents. The operator sees counts, but no agent's name or log. */
 import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import { isLive } from "../../shared/client/rpc/registry.ts";
 import { type ManagerInfo, StatusAnswer } from "../../shared/protocol/api/manager-shapes.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
@@ -17,13 +16,11 @@ export async function managerFindings(
   { endpoints }: Pick<CommandClient, "endpoints">,
   checkOwn?: () => Promise<OwnAgents>,
 ): Promise<(Finding | Note)[]> {
-  // The manager is optional, and other checks report a registry that cannot be read.
-  const registered = await endpoints.endpoints(EndpointName.Manager).catch(() => []);
-  if (!registered.some(isLive)) return [];
   addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
   const ask = async (command: string): Promise<unknown> =>
     (await endpoints.call(EndpointName.Manager, command, {})).data;
-  const [status, remotes, own] = await Promise.all([ask("status"), ask("remote-list"), checkOwn?.()]);
+  const [status, remotes] = await Promise.all([ask("status"), ask("remote-list")]);
+  const own = await checkOwn?.();
   return [
     ...fleetFindings(StatusAnswer.parse(status), own),
     ...(own?.findings ?? []),
@@ -46,8 +43,12 @@ function remoteFindings({ instanceId, name, owner, family, status }: RemoteManag
 function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents): (Finding | Note)[] {
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
+  const unseen = own?.agents === undefined ? undefined : total(({ agents }) => agents) - own.agents.length;
+  // An agent's state can change between the two listings, so a difference alone does not show another owner's agent.
   const others = (state: string): number =>
-    total(({ states }) => states[state]) - (own?.agents ?? []).filter((agent) => agent.state === state).length;
+    unseen === 0
+      ? 0
+      : total(({ states }) => states[state]) - (own?.agents ?? []).filter((agent) => agent.state === state).length;
   const findings: (Finding | Note)[] = unreachable.map(silentManager);
   const counts = [
     [
@@ -72,10 +73,12 @@ function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents)
     const paused = warning(`${plural(others("paused"), "agent")} paused`, "their owners can see why with cotal ps");
     findings.push(own === undefined ? { ...paused, level: "note" } : paused);
   }
-  const unseen = own?.agents === undefined ? 0 : total(({ agents }) => agents) - own.agents.length;
-  if (unseen > 0) {
+  if (unseen !== undefined && unseen > 0) {
     const message = `the warnings of ${plural(unseen, "agent")} of other owners were not checked`;
     findings.push({ check: "agents", level: "note", message, next: "their owners can run cotal doctor" });
+  }
+  for (const problem of managers.flatMap(({ commandProblems = [] }) => commandProblems)) {
+    findings.push({ check: "commands", level: "warning", ...problem });
   }
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");

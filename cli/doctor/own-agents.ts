@@ -1,12 +1,13 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
 import { groupFindings } from "../../services/manager/personas/launch-check.ts";
+import { isCode } from "../../shared/broker/errors.ts";
 import { agentsOf } from "../../shared/client/agents/agents.ts";
-import { isLive } from "../../shared/client/rpc/registry.ts";
 import type { AgentInfo, PersonaInfo } from "../../shared/protocol/api/manager-shapes.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
 import { toDisplayError } from "../output/system-errors.ts";
+import { withDaemon } from "./optional-daemons.ts";
 import type { Note } from "./server-findings.ts";
 
 export type OwnAgents = {
@@ -20,15 +21,20 @@ export type OwnAgents = {
 export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRunning">): Promise<OwnAgents> {
   try {
     return await withSession({ ...options, isLongRunning: false }, async (session) => {
-      if (!(await session.endpoints.endpoints(EndpointName.Manager)).some(isLive)) return { findings: [] };
       const client = agentsOf(session);
-      const [{ agents, unreachable }, { personas }] = await Promise.all([client.list(), client.personas()]);
+      const listed = await withDaemon(options.target, session, "manager", () =>
+        Promise.all([client.list(), client.personas()]),
+      );
+      if (listed === undefined) return { findings: [] };
+      const [{ agents, unreachable }, { personas }] = listed;
       const findings = [...unreachable.map(silentManager), ...agents.flatMap(agentFindings)];
       const brokenFiles = personas.filter(({ source, problem }) => source === "file" && problem !== undefined).length;
       return { agents, brokenFiles, findings: [...findings, ...personaFindings(personas)] };
     });
   } catch (thrown) {
     const { message: cause, next = "run cotal ps" } = toDisplayError(thrown);
+    if (isCode(thrown, ErrorCode.Unavailable))
+      return { findings: [{ check: "agents", level: "error", message: cause, next }] };
     const message = `agents' warnings, programs and sign-ins were not checked: ${cause}`;
     return { findings: [{ check: "agents", level: "note", message, next }] };
   }

@@ -1,21 +1,12 @@
 /** Finds workflow runs that are paused, or that are being retried after repeated faults. */
-import { isCode } from "../../shared/broker/errors.ts";
 import { runsOf } from "../../shared/client/runs/runs.ts";
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import type { CommandClient } from "../connection/operator.ts";
 
 const MAX_LISTED = 10;
 
 export async function workflowFindings(client: Pick<CommandClient, "call">): Promise<readonly Finding[]> {
-  const page = await runsOf(client)
-    .list({ stuck: true, limit: MAX_LISTED })
-    .catch((error: unknown) => {
-      // The host is optional, and an earlier version's operator credential cannot call it.
-      if (isCode(error, ErrorCode.Unavailable) || isCode(error, ErrorCode.PermissionDenied))
-        return { runs: [], total: 0 };
-      throw error;
-    });
+  const page = await runsOf(client).list({ stuck: true, limit: MAX_LISTED });
   const warning = (message: string, next: string): Finding => ({ check: "workflows", level: "warning", message, next });
   const findings = page.runs.map(({ runId, name, state, error }) =>
     state === "paused"

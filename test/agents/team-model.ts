@@ -3,7 +3,8 @@
  * run in a container: `node team-model.ts PORT`.
  *
  * It answers in upper case, and passes on "ask NAME QUESTION". It uses plain text unless a message ends in "by tool".
- * "recall" lists the conversation's messages. A workflow's ask gets a sample value for each field.
+ * "recall" lists the conversation's messages, and "shell COMMAND" makes Gemini CLI run that command. A workflow's ask
+ * gets a sample value for each field.
  */
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -13,7 +14,7 @@ import { text } from "node:stream/consumers";
 type Line = { from: string; name?: string; text?: string; schema?: Record<string, string> };
 type Step =
   | { readonly say: string }
-  | { readonly tool: string; readonly args: { text?: string }; readonly isAnswer?: true };
+  | { readonly tool: string; readonly args: Record<string, string | undefined>; readonly isAnswer?: true };
 type Part = { text?: string; functionResponse?: object };
 type ModelRequest = {
   contents?: { parts: Part[] }[];
@@ -52,7 +53,7 @@ function decide(lines: readonly string[]): Step {
   const step = answer(lines, index);
   if (!lines.includes(TOOL_RESULT, index)) return step;
   // A final text that repeats an answer is not sent again.
-  return { say: "isAnswer" in step ? step.args.text : "Done." };
+  return { say: "isAnswer" in step ? (step.args["text"] ?? "") : "Done." };
 }
 
 function answer(lines: readonly string[], index: number): Step {
@@ -68,6 +69,8 @@ function answer(lines: readonly string[], index: number): Step {
         .map((line) => (JSON.parse(line) as Line).text)
         .join("; "),
     };
+  const command = /^shell (.+)/.exec(body)?.[1];
+  if (command !== undefined) return { tool: "run_shell_command", args: { command } };
   const [, to, question] = /^ask (\w+) (.+)/.exec(body) ?? [];
   if (to !== undefined) return { tool: "cotal_dm", args: { to, text: question } };
   const requester = /goes to (\S+):$/.exec(lines[index - 1] ?? "")?.[1];

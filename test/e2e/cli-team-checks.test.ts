@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { planePaths } from "../../launcher/state-folder.ts";
 import { cli } from "../support/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
@@ -139,6 +139,21 @@ describe("doctor", () => {
     await space.agents.despawn("helper");
   });
 
+  test("reports commands that cannot run", async () => {
+    const file = join(space.workspace, "cotal.yaml");
+    onTestFinished(() => rmSync(file));
+    const declare = async (commands: string) => {
+      writeFileSync(file, `commands: ${commands}`);
+      const { out } = await doctor();
+      return out.split("\n").filter((line) => line.startsWith("warning"));
+    };
+    expect(await declare("{a: [sh], b: [./built], c: [no-such-program], d: {command: [sh], env: [NOT_SET]}}")).toEqual([
+      "warning commands: d: NOT_SET is not set in the manager's environment",
+      "warning commands: c: no-such-program was not found",
+    ]);
+    expect(await declare("[")).toEqual([expect.stringMatching(/no command can run: .*cotal\.yaml/)]);
+  });
+
   test("reports a missing program, a missing sign-in, a provider error and an agent's warning", async () => {
     writeFileSync(join(folder, "rejected.cjs"), REJECTED_AGENT);
     space.writePersona("stuck", `command: [${process.execPath}, ${join(folder, "rejected.cjs")}]`);
@@ -150,7 +165,10 @@ describe("doctor", () => {
     await expect.poll(async () => (await space.agents.get("stuck")).state, POLL).toBe("paused");
 
     for (const { code, out } of await Promise.all([doctor(), doctor("--as", "cli")])) {
-      expect(out).toMatch(/warning agents: stuck is paused: provider error.*API key not valid/);
+      // It is working for a moment at each retry.
+      expect(out).toMatch(
+        /warning agents: stuck is (?:paused:|working: retrying after) provider error.*API key not valid/,
+      );
       expect(out).toContain("warning agents: warned is idle: the persona's variant is ignored");
       expect(out).toMatch(/error personas: api-designer: .*claude-agent-acp was not found/);
       expect(out).toContain("warning personas: tester: codex-acp has no API key and no stored login");

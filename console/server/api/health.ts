@@ -54,8 +54,8 @@ function probe({ endpoints }: Session, name: string): Promise<string> {
 async function ownReport(session: Session): Promise<OperatorReport> {
   const [registered, runs, agents] = await Promise.all([
     session.endpoints.endpoints(),
-    workflowFindings(session),
-    // Ignore a failure: the user may lack the capability `spawn`, and `daemons` already shows a manager that is down.
+    // Ignore failures: the user may lack `run` or `spawn`, and `daemons` already shows a daemon that is down.
+    workflowFindings(session).catch(() => []),
     managerFindings(session).catch(() => []),
   ]);
   // Counts of the messages waiting for this user, by part of the inbox (`tier`). An open space has no such counts.

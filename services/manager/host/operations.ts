@@ -147,7 +147,7 @@ function logPage(log: readonly LogEntry[], { after, limit }: TranscriptRange): r
 }
 
 function summarise(
-  { executor, capacity, catalog }: HostContext,
+  { executor, capacity, catalog, worktrees }: HostContext,
   agents: number,
   infos: readonly AgentInfo[],
 ): ManagerInfo {
@@ -155,5 +155,13 @@ function summarise(
   for (const { state, ended } of infos) {
     if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
   }
-  return { instanceId: executor.instanceId, capacity, agents, states, brokenPersonas: catalog.countBrokenFiles() };
+  const problems = worktrees.tools.commands.problems();
+  return {
+    instanceId: executor.instanceId,
+    capacity,
+    agents,
+    states,
+    brokenPersonas: catalog.countBrokenFiles(),
+    ...(problems.length > 0 && { commandProblems: problems }),
+  };
 }

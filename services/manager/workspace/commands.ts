@@ -1,10 +1,13 @@
 /** Finds and runs the `commands` of `cotal.yaml`. The file is read at each use, and never from a worktree. */
 import { existsSync } from "node:fs";
+import { isAbsolute } from "node:path";
 import pLimit from "p-limit";
 import type { TeamCommand } from "../../../shared/agents/team-commands.ts";
 import { readTeamCommands } from "../../../shared/agents/team-file.ts";
+import type { ManagerInfo } from "../../../shared/protocol/api/manager-shapes.ts";
 import type { ExecResult } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { isOnPath } from "../runner/command.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
@@ -12,6 +15,7 @@ import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./proces
 const DEFAULT_TIMEOUT_MS = 1_800_000;
 /** Further commands wait, and their timeouts begin when they start. */
 const CONCURRENCY = 16;
+const MAX_PROBLEMS = 20;
 const KEPT_BYTES = 64 * 1024;
 /** Both streams must fit in the result of a goal. */
 const KEPT_JSON_BYTES = 100 * 1024;
@@ -21,10 +25,14 @@ export type CommandOptions = Pick<ProcessRequest, "input" | "signal" | "beforeSt
   readonly timeoutMs?: number | undefined;
 };
 
+type Problem = NonNullable<ManagerInfo["commandProblems"]>[number];
+
 export type Commands = {
   readonly find: (name: string) => TeamCommand | undefined;
   /** Throws `not-found`. */
   readonly require: (name: string) => TeamCommand;
+  /** Finds invalid files, and programs and variables that the manager lacks. */
+  readonly problems: () => Problem[];
   readonly run: (command: TeamCommand, cwd: string, options?: CommandOptions) => Promise<ExecResult>;
 };
 
@@ -47,8 +55,33 @@ export function createCommands(
       const next = `add it under commands in ${files.at(-1)}${known.length > 0 ? `, or use ${known.join(", ")}` : ""}`;
       throw notExecuted(ErrorCode.NotFound, `no command is named ${name}`, next);
     },
+    problems: () => {
+      try {
+        return [...new Map(read().toReversed())]
+          .flatMap(([name, command]) => problemsOf(name, command))
+          .slice(0, MAX_PROBLEMS);
+      } catch (thrown) {
+        return [problem(`no command can run: ${toCotalError(thrown).message}`, "correct the file")];
+      }
+    },
     run: (command, cwd, options = {}) => limit(() => run(runProcess, command, cwd, options)),
   };
+}
+
+const problem = (message: string, next: string): Problem => ({ message: message.slice(0, 1000).toWellFormed(), next });
+
+function problemsOf(name: string, { command: [file = ""], env: names = [] }: TeamCommand): Problem[] {
+  const env = workspaceEnvironment(names);
+  // A relative path may exist only in a worktree.
+  const isMissing = (isAbsolute(file) || !file.includes("/")) && !isOnPath(file, env);
+  return [
+    ...(isMissing ? [problem(`${name}: ${file} was not found`, "install it where the manager runs")] : []),
+    ...names
+      .filter((variable) => env[variable] === undefined)
+      .map((unset) =>
+        problem(`${name}: ${unset} is not set in the manager's environment`, "set it and restart the space"),
+      ),
+  ];
 }
 
 async function run(

@@ -252,6 +252,8 @@ export const ManagerInfo = z.object({
   /** How many of the agents are in each state, including those that ended in the last hour. */
   states: z.record(z.string(), count),
   brokenPersonas: count,
+  /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
+  commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
   /** Present if the manager runs no agents itself. */
   execution: z.literal("none").optional(),
   /** Why a remote manager starts no agents now. */

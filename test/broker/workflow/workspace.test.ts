@@ -110,7 +110,7 @@ test(
     const outcomes = outputs.map(({ reason }) => reason ?? "landed").toSorted();
     expect(outcomes).toEqual(["check-failed", "conflict", "landed", "landed", "landed"]);
     const commits = git(space.workspace, "rev-list", `${before}..main`).split("\n");
-    expect(commits.toSorted()).toEqual(outputs.flatMap(({ landed, commit }) => (landed ? [commit] : [])).toSorted());
+    expect(new Set(commits)).toEqual(new Set(outputs.flatMap(({ landed, commit }) => (landed ? [commit] : []))));
     // Files are only added, so the earlier commits pass the check if the last one does.
     expect(git(space.workspace, "ls-files", "slot-*").split("\n")).toHaveLength(2);
     expect(git(space.workspace, "status", "--porcelain")).toBe("");

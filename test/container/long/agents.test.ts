@@ -27,7 +27,9 @@ import {
 } from "../../support/compose-team.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";
 import { blockWith, checkout } from "../../support/documented.ts";
+import { programFile } from "../../support/programs.ts";
 import { type ExampleSetup, expectServingExample } from "../../support/serving/example.ts";
+import { startTerminal } from "../../support/terminal.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });
 
@@ -95,6 +97,28 @@ test("one real agent asks another for a person, and remembers it in a new contai
 
 test("the review workflow finishes with real agents although its host, the manager and the broker are killed", async () => {
   await expectReviewSurvivesKills(project, await sessions.as("cli"));
+});
+
+test("cotal do takes a failing test to a commit on main, with a real agent", async () => {
+  writeFileSync(join(place.root, "deploy/personas/cotal.yaml"), "commands:\n  test: [grep, -qx, fixed, status.txt]\n");
+  const inWorkspace = (script: string): Promise<string> =>
+    project.compose("exec", "-T", "--user", "nobody", "manager", "sh", "-ec", `umask 0; cd /workspace; ${script}`);
+  await inWorkspace(
+    "git init -qb main; echo broken > status.txt; git add status.txt; git -c user.name=A commit -qm First",
+  );
+  const task = "shell echo fixed > status.txt";
+  const terminal = startTerminal(
+    [process.execPath, programFile("cli/main"), "do", task, "--coder", "gemini", "--reviewer", "gemini"],
+    { cwd: caller, env: serving.env },
+    POLL.timeout,
+  );
+  onTestFinished(terminal.kill);
+  expect(await terminal.answer("y")).toMatch(/waiting for your approval[^]*echo fixed/);
+  expect(await terminal.answer("y")).toMatch(/\+fixed[^]*Tests: passed[^]*Review: approved/);
+  expect(await terminal.exitCode()).toBe(0);
+  expect(await inWorkspace("git log --format=%s main; cat status.txt; git status --porcelain")).toBe(
+    `${task}\nFirst\nfixed\n`,
+  );
 });
 
 test("the Serving example completes an operation, and its application then stops", async () => {
