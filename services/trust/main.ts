@@ -158,9 +158,8 @@ async function rotate(options: Options): Promise<object> {
     const keys = await rotateSigners(stateDir, name, now, push);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
     const auth = authMode(undefined, storedAuthMode(stateDir, name));
-    // Delete these so that they are reissued below with the new keys, or they would fail once the rotation finishes.
-    const { operatorCreds, sentinel } = trustPaths(stateDir);
-    for (const path of [operatorCreds(name), sentinel(name)]) rmSync(path, { force: true });
+    // The sentinel is reissued below only if it is missing, and the old one would fail once the rotation finishes.
+    rmSync(trustPaths(stateDir).sentinel(name), { force: true });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
     if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
     return { kind: "rotated", space: name, keys };

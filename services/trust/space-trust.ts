@@ -84,10 +84,15 @@ export async function ensureOperatorCredential(
   const revoked = revokedUsers(state, trust.space);
   const existing = existingCredential(path);
   const lifeSeconds = limitLifetime(CredentialLifetime.Static);
-  if (existing !== undefined && existsSync(listPath)) {
-    if (existing.userKey in revoked) writePrivate(uidPath, generateLifecycleUid(randomBytes));
-    else if (isCurrent(path, trust.keys.frontSigner, lifeSeconds, nowSeconds) && allowsEveryCommand(path)) return;
-  }
+  // If the file is missing or damaged, the list names the last credential.
+  const lastKey = existing?.userKey ?? readIssued(listPath).findLast(({ actor }) => actor === "operator")?.credentialId;
+  if (lastKey !== undefined && lastKey in revoked) writePrivate(uidPath, generateLifecycleUid(randomBytes));
+  else if (
+    existsSync(listPath) &&
+    isCurrent(path, trust.keys.frontSigner, lifeSeconds, nowSeconds) &&
+    allowsEveryCommand(path)
+  )
+    return;
   const user = newKey("user");
   const uid = readOrCreateUid(uidPath);
   const holder = { principal: principal(systemOwner(trust.ownerSecret, trust.space), "operator"), uid };
@@ -132,6 +137,9 @@ function issuedPath(state: string, space: string, auth: SpaceFile["auth"]): stri
     : join(paths.provisioner(space), ProvisionerFile.Issued);
 }
 
+const readIssued = (path: string): IssuedList =>
+  existsSync(path) ? readTrustFile(path, (text) => IssuedList.parse(JSON.parse(text))) : [];
+
 /** Adds a credential to `issued.json`, and drops expired and revoked ones. */
 export function appendIssued(
   state: string,
@@ -142,8 +150,9 @@ export function appendIssued(
 ): void {
   const path = issuedPath(state, space, auth);
   const revoked = revokedUsers(state, space);
-  const earlier = existsSync(path) ? readTrustFile(path, (text) => IssuedList.parse(JSON.parse(text))) : [];
-  const valid = earlier.filter(({ expires, credentialId }) => expires > nowSeconds && !(credentialId in revoked));
+  const valid = readIssued(path).filter(
+    ({ expires, credentialId }) => expires > nowSeconds && !(credentialId in revoked),
+  );
   writePrivate(path, JSON.stringify([...valid, entry]));
 }
 

@@ -65,18 +65,32 @@ describe("the operator's credential", () => {
     expect(listed(state).map(({ credentialId }) => credentialId)).toEqual([first.userKey, read(state).userKey]);
   });
 
-  test("is unlisted and replaced with a new lifecycle after revocation", async () => {
+  test("keeps its lifecycle if only its file is lost", async () => {
     const state = folder();
     const trust = ensureSpaceTrust(state, "main");
     await ensureOperatorCredential(state, trust, "static", NOW);
     const first = read(state);
-    addRevoked(state, "main", [first.userKey], NOW);
+    rmSync(trustPaths(state).operatorCreds("main"));
     await ensureOperatorCredential(state, trust, "static", NOW);
-    expect(read(state).uid).not.toBe(first.uid);
-    expect(listed(state)).toEqual([
-      expect.objectContaining({ uid: read(state).uid, credentialId: read(state).userKey }),
-    ]);
+    expect(read(state).uid).toBe(first.uid);
   });
+
+  test.each(["kept", "deleted"])(
+    "is replaced with a new lifecycle after revocation, if its file was %s",
+    async (file) => {
+      const state = folder();
+      const trust = ensureSpaceTrust(state, "main");
+      await ensureOperatorCredential(state, trust, "static", NOW);
+      const first = read(state);
+      addRevoked(state, "main", [first.userKey], NOW);
+      if (file === "deleted") rmSync(trustPaths(state).operatorCreds("main"));
+      await ensureOperatorCredential(state, trust, "static", NOW);
+      expect(read(state).uid).not.toBe(first.uid);
+      expect(listed(state)).toEqual([
+        expect.objectContaining({ uid: read(state).uid, credentialId: read(state).userKey }),
+      ]);
+    },
+  );
 });
 
 describe.each([
