@@ -4,13 +4,15 @@
  * periodically, so the output also says how old it is and whether it is complete.
  */
 import type { Command } from "commander";
+import { isConcrete, matches } from "../../shared/protocol/base/channels.ts";
+import { effectiveConfig } from "../../shared/protocol/chat/channel-config.ts";
 import { isCode } from "../../shared/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
 import type { FeedAge, FeedMember } from "../../shared/protocol/api/delivery-shapes.ts";
 import { View } from "../../shared/protocol/endpoint/views.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { adminCredentials, namedCredentials, isOperator } from "../auth/identity.ts";
-import { operatorCredentials, withClient } from "../connection/operator.ts";
+import { type CommandClient, operatorCredentials, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { readFullRoster } from "../messaging/roster.ts";
 import { OWN_ACTOR, isUserSpace, userCredentials } from "../auth/sign-in.ts";
@@ -67,8 +69,16 @@ async function listSubscribers(
   const credentials =
     (await namedCredentials(target, options, out, adminView)) ??
     (isUserSpace(target) ? userCredentials(target, OWN_ACTOR, adminView) : operatorCredentials(target));
-  const [{ view, members, unreadable }, readers, roster] = await withClient(target, credentials, async (client) =>
-    Promise.all([client.members(channel), client.reached(channel), readFullRoster(client.reads)]),
+  const [{ view, members, unreadable }, readers, roster, registry] = await withClient(
+    target,
+    credentials,
+    async (client) =>
+      Promise.all([
+        client.members(channel),
+        client.reached(channel),
+        readFullRoster(client.reads),
+        client.reads.channels(),
+      ]),
   ).catch((thrown: unknown) => {
     throw explainDenial(thrown);
   });
@@ -76,8 +86,8 @@ async function listSubscribers(
   const subscribed = new Set(
     members.filter(({ live, durable }) => live.length + durable.length > 0).map(({ id }) => id),
   );
-  // `reached` lists the actors that a mention in this channel reaches, whether or not they subscribe to it.
-  const mentionOnly = readers.reached.filter(({ id }) => !subscribed.has(id));
+  // `reached` lists everyone who may read the channel, but a mention reaches a non-member only if the channel is live.
+  const mentionOnly = mayBeLive(channel, registry) ? readers.reached.filter(({ id }) => !subscribed.has(id)) : [];
   for (const member of members) out.item({ kind: "hears", channel, ...withName(names, member) });
   for (const member of mentionOnly) out.item({ kind: "reached", channel, ...member });
   out.item({ kind: "view", ...view });
@@ -92,8 +102,19 @@ async function listSubscribers(
   ];
   if (members.length === 0) out.lines(`No one is subscribed to #${channel}.`);
   out.lines(...tableWithHeader(["name", "delivery", "channels"], rows), ...footer);
-  if (mentionOnly.length > 0) out.note("A mention reaches non-members only if the channel is live.");
+  if (mentionOnly.length > 0 && !isConcrete(channel)) out.note("A mention reaches non-members only in live channels.");
   for (const note of feedNotes(view, unreadable + readers.unreadable)) out.note(note);
+}
+
+function mayBeLive(
+  pattern: string,
+  { channels, defaults }: Awaited<ReturnType<CommandClient["reads"]["channels"]>>,
+): boolean {
+  const configs = channels.filter(({ channel }) => matches(pattern, channel)).map(({ config }) => config);
+  const coversUnregistered = configs.length === 0 || !isConcrete(pattern);
+  return [...configs, ...(coversUnregistered ? [undefined] : [])].some(
+    (config) => effectiveConfig(config, defaults).deliveryClass === "live",
+  );
 }
 
 const formatPatterns = (list: Iterable<string>): string => [...list].map((pattern) => `#${oneLine(pattern)}`).join(" ");

@@ -33,7 +33,9 @@ describe("W8.19 W4.08 channel readers and mention-only recipients", () => {
       const seen = await plane.run("who", "#general", "--as", "watcher");
       expect(seen.out).toMatch(/alice +durable +#general\n\nOwner: u_/);
       expect(seen.err).toMatch(/^Updated \d+ s ago\.$/m);
-      // There are no readers. Mentions reach those with read access, except observers, which have no inbox.
+      expect((await plane.run("who", "nowhere", "--as", "watcher")).out).toBe("No one is subscribed to #nowhere.\n");
+      await plane.json("channel", "set", "nowhere", "--class", "live");
+      // In a live channel, mentions reach those with read access, except observers, which have no inbox.
       const nowhere = (await plane.run("who", "nowhere", "--as", "watcher")).out;
       expect(nowhere).toMatch(/No one is subscribed to #nowhere\.\nname .*\nalice +by mention only +#>\n\nOwner: u_/);
       expect(nowhere).not.toMatch(/watcher/);
