@@ -17,6 +17,8 @@ export type DockerOptions = {
   readonly cpus: string;
   /** An absolute path to mount as the agent's workspace. */
   readonly workspace?: string | undefined;
+  /** The URL of a broker that a new container must be able to reach. */
+  readonly broker?: string | undefined;
 };
 
 export const DOCKER_DEFAULTS: DockerOptions = { image: "cotal:local", network: "bridge", memory: "2g", cpus: "1" };
@@ -33,6 +35,10 @@ const ENTRY = [
   `timeout 300 sh -c 'until [ -e ${BOOTSTRAP} ]; do sleep 0.1; done' &&`,
   `exec cotal manager guest ${BOOTSTRAP} --data /managed --workspace /workspace --personas ${FILES}`,
 ].join(" ");
+const DEFAULT_PORTS: Readonly<Record<string, string>> = { "ws:": "80", "wss:": "443" };
+const TRY_CONNECT = `const end = (result) => { console.log(result); process.exit(); };
+setTimeout(end, 10000, "timed out");
+net.connect(+process.argv[2], process.argv[1], () => end("connected")).on("error", (error) => end(error.code));`;
 const WRITE_FILE = `umask 077 && mkdir -p ${FILES} && cat > "$1.tmp" && mv "$1.tmp" "$1"`;
 
 export const containerName = (id: string): string => `cotal-${id}`;
@@ -42,7 +48,10 @@ export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DE
   const write = (id: string, path: string, text: string) =>
     docker(["exec", "--interactive", containerName(id), "sh", "-c", WRITE_FILE, "sh", path], text);
   return {
-    create: async (request) => void (await docker(runArguments(scope, request, options))),
+    create: async (request) => {
+      await docker(runArguments(scope, request, options));
+      if (options.broker !== undefined) await assertReachable(request.id, options.broker, options.network);
+    },
     start: async (id, { personaName, persona, bootstrap }) => {
       await write(id, `${FILES}/${personaName}.md`, persona);
       await write(id, BOOTSTRAP, bootstrap);
@@ -61,6 +70,20 @@ export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DE
     },
     destroy: async (id) => void (await docker(["rm", "--force", "--volumes", containerName(id)])),
   };
+}
+
+/** Without this, a wrong network would show only as a manager that never registers. */
+async function assertReachable(id: string, broker: string, network: string): Promise<void> {
+  const { protocol, hostname, port } = new URL(broker.includes("://") ? broker : `nats://${broker}`);
+  const address = [hostname.replace(/^\[|\]$/g, ""), port || (DEFAULT_PORTS[protocol] ?? "4222")];
+  const { stdout } = await docker(["exec", containerName(id), "node", "-e", TRY_CONNECT, "--", ...address]);
+  if (stdout.trim() === "connected") return;
+  const next =
+    network === "host"
+      ? "in Docker Desktop, turn on host networking under Settings, Resources, Network; or pass --network, --broker and --exchange"
+      : "pass --broker and --exchange with the addresses on that network, or choose another --network";
+  const message = `a container on the network ${network} cannot reach the broker at ${address.join(":")} (${stdout.trim()})`;
+  throw new CotalError(ErrorCode.Unavailable, message, { next });
 }
 
 function parseListed(line: string): EnvironmentInfo {
