@@ -1,12 +1,19 @@
 /** The library, and the functions that need a branch but are not steps: the log, the clock and random values. */
 import { truncate } from "../diagnostics.ts";
 import { join } from "../library/arrays.ts";
+import { COLLECTIONS } from "../library/collections.ts";
+import { dateType } from "../library/dates.ts";
 import { ERRORS } from "../library/errors.ts";
 import { LIBRARY, asArray, asInteger } from "../library/functions.ts";
-import { serialize } from "../runtime/data.ts";
+import { JAVASCRIPT_JSON, display } from "../library/json.ts";
+import { namespace, tableOf } from "../library/native.ts";
+import { NUMBER_GLOBALS, mathWith } from "../library/numbers.ts";
+import { OBJECT_GLOBALS } from "../library/objects.ts";
+import { REGEXP } from "../library/regexps.ts";
+import { STRING_GLOBALS } from "../library/strings.ts";
 import type { Eventual } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
-import { Fn, type Native, type Value, type ValueRecord, fault, isPrimitive } from "../runtime/values.ts";
+import { Fn, type Native, type Value, type ValueRecord, fault, isPrimitive, toText } from "../runtime/values.ts";
 import type { Branch } from "./branch.ts";
 import { seededRandom } from "./journal.ts";
 
@@ -29,24 +36,60 @@ function randomBelow(count: number, branch: Branch): number {
 
 function log(args: Value[], branch: Branch): undefined {
   const { walk, path, lastSeq } = branch;
-  const parts = args.map((arg) => (isPrimitive(arg) ? String(arg) : serialize(arg, branch)));
+  const parts = args.map((arg) => display(arg, branch));
   const text = truncate(join(parts, [" "], branch));
   // If the journal already has a later step of this branch, an earlier execution has passed this line.
   const replayed = branch.replaying || lastSeq < (walk.lastSeqByPath.get(path) ?? -1);
   walk.host.log?.({ text, line: branch.at.line, at: branch.clock, replayed });
 }
 
+/** Like `log`, but first fills in placeholders such as `%s` in the first argument. */
+function logFormatted([first, ...others]: Value[], branch: Branch): undefined {
+  let used = 0;
+  const fill = (placeholder: string): string => {
+    if (placeholder === "%%") return "%";
+    if (used === others.length) return placeholder;
+    const arg = others[used++];
+    if (placeholder === "%c") return "";
+    if (!/[dif]/.test(placeholder)) return display(arg, branch);
+    const text = isPrimitive(arg) ? toText(arg, branch) : "NaN";
+    return String(placeholder === "%d" ? Number(text) : placeholder === "%i" ? parseInt(text) : parseFloat(text));
+  };
+  const parts = toText(first, branch).split(/(%[%sdifjoOc])/);
+  const text = join(
+    parts.map((part, index) => (index % 2 === 0 ? part : fill(part))),
+    [""],
+    branch,
+  );
+  return log([text, ...others.slice(used)], branch);
+}
+
+const print = builtin((args, branch) =>
+  (typeof args[0] === "string" && args.length > 1 ? logFormatted : log)(args, branch),
+);
+
 export const GLOBALS: ValueRecord = {
   ...LIBRARY,
   log: builtin(log),
-  now: builtin((_args, branch) => branch.clock),
-  random: builtin((_args, branch) => random(branch)),
+  now: builtin((_args, branch) => branch.clock, 0),
+  random: builtin((_args, branch) => random(branch), 0),
   randomInt: builtin(([first, second], branch) => {
     const start = second === undefined ? 0 : asInteger(first);
     return start + randomBelow(asInteger(second ?? first) - start, branch);
-  }),
-  pick: builtin(([list], branch) => asArray(list)[randomBelow(asArray(list).length, branch)]),
+  }, 2),
+  pick: builtin(([list], branch) => asArray(list)[randomBelow(asArray(list).length, branch)], 1),
 };
 
 /** JavaScript's own globals. They are not part of the standard language, and a program's variables may shadow them. */
-export const JAVASCRIPT_GLOBALS: ValueRecord = { ...ERRORS };
+export const JAVASCRIPT_GLOBALS: ValueRecord = {
+  ...ERRORS,
+  ...OBJECT_GLOBALS,
+  ...STRING_GLOBALS,
+  ...NUMBER_GLOBALS,
+  ...COLLECTIONS,
+  RegExp: REGEXP,
+  JSON: JAVASCRIPT_JSON,
+  Math: mathWith(builtin((_args, branch) => random(branch))),
+  Date: dateType((context) => (context as Branch).clock),
+  console: namespace(tableOf("log info warn error debug trace dir table", () => print)),
+};

@@ -11,44 +11,77 @@ import {
   type Value,
   appendAll,
   assertWritable,
-  callable,
+  callbackOf,
   created,
   fault,
+  isExtended,
+  joinTexts,
   toNumber,
   toText,
   tooDeep,
 } from "../runtime/values.ts";
-
-export type Method<T> = (self: T, args: Value[], context: Context) => Eventual<Value>;
+import { iteratorMethods } from "./iterators.ts";
+import { type Method, type Methods, callHost } from "./native.ts";
 
 type Match = { readonly item: Value; readonly index: number };
 
 /**
- * Calls the callback for each element until `accept` returns true. If the callback shortens the array, the default
- * order skips the removed positions. The other two, which the `find` methods use, still visit them, as in JavaScript.
+ * Calls the callback for each element until `accept` returns true. The default order skips holes, and positions that the
+ * callback has removed. The other two, which the `find` methods use, visit them, as in JavaScript.
  */
 function scan(
   self: Value[],
   callback: Value,
   context: Context,
-  accept: (result: Value, item: Value) => boolean | undefined,
+  accept: (result: Value, item: Value, index: number) => boolean | undefined,
   order: "existing" | "forward" | "backward" = "existing",
 ): Eventual<Match | undefined> {
-  const { call } = callable(callback, "the callback");
+  const call = callbackOf(callback);
   const { length } = self;
   return iterate<Match>({ length }, (count) => {
     const index = order === "backward" ? length - 1 - count : count;
     if (order === "existing" && index >= self.length) return undefined;
     const item = self[index];
     context.meter.read(SIZE.field);
-    return after(call([item, index, self], context), (result) => (accept(result, item) ? { item, index } : undefined));
+    if (order === "existing" && !(index in self)) return undefined;
+    return after(call([item, index, self], context), (result) =>
+      accept(result, item, index) ? { item, index } : undefined,
+    );
   });
 }
 
-function collecting(select: (result: Value, item: Value) => readonly Value[]): Method<Value[]> {
+/** Lengthens an array with holes. */
+function extend(array: Value[], length: number, context: Context): void {
+  if (length <= array.length) return;
+  context.meter.allocateElements(length - array.length, array.length);
+  array.length = length;
+}
+
+function map(self: Value[], [callback]: Value[], context: Context): Eventual<Value> {
+  const results = created<Value[]>([], context);
+  const { length } = self;
+  const done = scan(self, callback, context, (result, _item, index) => {
+    extend(results, index, context);
+    return appendAll(results, [result], context);
+  });
+  return after(done, () => {
+    if (isExtended(context)) extend(results, length, context);
+    return results;
+  });
+}
+
+function withoutHoles(items: Value[], context: Context): Value[] {
+  const elements = items.flat(0);
+  context.meter.read((items.length - elements.length) * SIZE.element);
+  return elements;
+}
+
+function collecting(select: (result: Value, item: Value, context: Context) => readonly Value[]): Method<Value[]> {
   return (self, [callback], context) => {
     const results = created<Value[]>([], context);
-    const done = scan(self, callback, context, (result, item) => appendAll(results, select(result, item), context));
+    const done = scan(self, callback, context, (result, item) =>
+      appendAll(results, select(result, item, context), context),
+    );
     return after(done, () => results);
   };
 }
@@ -61,6 +94,12 @@ function searching(name: "includes" | "indexOf" | "lastIndexOf"): Method<Value[]
   return (self, args, context) => {
     const [wanted, from] = args;
     context.meter.read(self.length * (4 + (typeof wanted === "string" ? wanted.length / 8 : 0)));
+    if (typeof wanted === "string") {
+      context.meter.flatten(wanted);
+      // Only strings of the same length are compared.
+      for (const item of self)
+        if (typeof item === "string" && item.length === wanted.length) context.meter.flatten(item);
+    }
     return args.length > 1 ? self[name](wanted, toNumber(from, context)) : self[name](wanted);
   };
 }
@@ -72,41 +111,45 @@ function mutating(method: Method<Value[]>): Method<Value[]> {
   };
 }
 
-function reduce(self: Value[], args: Value[], context: Context): Eventual<Value> {
-  const { call } = callable(args[0], "the callback");
-  const first = args.length > 1 ? 0 : 1;
-  if (first > self.length) throw fault("L4016", "reduce needs an initial value for an empty array");
-  let total = first === 0 ? args[1] : self[0];
-  const done = iterate({ length: self.length }, (index) => {
-    if (index < first || index >= self.length) return undefined;
-    context.meter.read(SIZE.field);
-    return after(call([total, self[index], index, self], context), (result) => void (total = result));
-  });
-  return after(done, () => total);
+function reducing(name: "reduce" | "reduceRight"): Method<Value[]> {
+  return (self, args, context) => {
+    const call = callbackOf(args[0]);
+    const { length } = self;
+    let [hasTotal, total] = [args.length > 1, args[1]];
+    const done = iterate({ length }, (count) => {
+      const index = name === "reduce" ? count : length - 1 - count;
+      if (index >= self.length) return undefined;
+      if (!hasTotal && index in self) return void ([hasTotal, total] = [true, self[index]]);
+      context.meter.read(SIZE.field);
+      if (!(index in self)) return undefined;
+      return after(call([total, self[index], index, self], context), (result) => void (total = result));
+    });
+    return after(done, () => {
+      if (hasTotal) return total;
+      throw fault("L4016", `${name} needs an initial value for an empty array`);
+    });
+  };
 }
 
-function flatten(source: Value[], levels: number, context: Context): Value[] {
+/** `concat` keeps holes, and `flat` removes them. */
+function flatten(source: Value[], levels: number, holes: "keep" | "remove", context: Context): Value[] {
   const result = created<Value[]>([], context);
   const add = (items: Value[], depth: number): void => {
     if (depth > LIMITS.valueDepth) throw tooDeep("the array");
     context.meter.spend(1);
-    for (const item of items) {
+    for (const [index, item] of items.entries()) {
       if (Array.isArray(item) && depth <= levels) add(item, depth + 1);
-      else appendAll(result, [item], context);
+      else if (index in items) appendAll(result, [item], context);
+      else if (holes === "keep") extend(result, result.length + 1, context);
+      else context.meter.read(SIZE.element);
     }
   };
   add(source, 1);
   return result;
 }
 
-export function join(self: Value[], [separator = ","]: Value[], context: Context): string {
-  const between = toText(separator, context);
-  context.meter.read(self.length * SIZE.element);
-  const parts = self.map((item) => toText(item ?? "", context));
-  const separators = Math.max(0, parts.length - 1) * between.length;
-  context.meter.allocateString(parts.reduce((length, part) => length + part.length, separators));
-  return parts.join(between);
-}
+export const join = (self: Value[], [separator = ","]: Value[], context: Context): string =>
+  joinTexts(self, toText(separator, context), context);
 
 function splice(self: Value[], args: Value[], context: Context): Value[] {
   const count = args.length === 1 ? Infinity : toNumber(args[1], context);
@@ -115,14 +158,17 @@ function splice(self: Value[], args: Value[], context: Context): Value[] {
   context.meter.read(tail.length * SIZE.character);
   context.meter.allocateElements(Math.max(0, args.length - 2), self.length + tail.length);
   // A spread would overflow the stack for a long argument list.
-  for (const item of args.slice(2).concat(tail)) self.push(item);
+  const [start, rest] = [self.length, args.slice(2).concat(tail)];
+  rest.forEach((item, index) => (self[start + index] = item));
+  self.length = start + rest.length;
   return created(removed, context);
 }
 
+/** The methods of the standard language. */
 export const ARRAY_METHODS = {
-  map: collecting((result) => [result]),
+  map,
   filter: collecting((result, item) => (result ? [item] : [])),
-  flatMap: collecting((result) => (Array.isArray(result) ? result : [result])),
+  flatMap: collecting((result, _item, context) => (Array.isArray(result) ? withoutHoles(result, context) : [result])),
   find: finding("forward", (match) => match?.item),
   findIndex: finding("forward", (match) => match?.index ?? -1),
   findLast: finding("backward", (match) => match?.item),
@@ -138,15 +184,15 @@ export const ARRAY_METHODS = {
       scan(self, callback, context, () => false),
       () => undefined,
     ),
-  reduce,
+  reduce: reducing("reduce"),
   includes: searching("includes"),
   indexOf: searching("indexOf"),
   lastIndexOf: searching("lastIndexOf"),
   slice: (self, [start, end = Infinity], context) =>
     created(self.slice(toNumber(start, context), toNumber(end, context)), context),
-  concat: (self, args, context) => flatten([self, ...args], 1, context),
+  concat: (self, args, context) => flatten([self, ...args], 1, "keep", context),
   join,
-  flat: (self, [levels = 1], context) => flatten(self, toNumber(levels, context), context),
+  flat: (self, [levels = 1], context) => flatten(self, toNumber(levels, context), "remove", context),
   at: (self, [index], context) => self.at(toNumber(index, context)),
   toReversed: (self, _args, context) => created(self.toReversed(), context),
   push: mutating((self, args, context) => {
@@ -163,4 +209,38 @@ export const ARRAY_METHODS = {
     return self.length;
   }),
   splice: mutating(splice),
-} satisfies Record<string, Method<Value[]>>;
+} satisfies Methods<Value[]>;
+
+/** A method that moves or overwrites up to every element. */
+function rewriting(
+  rewrite: (self: Value[], args: Value[], position: (value: Value) => number) => Value[],
+): Method<Value[]> {
+  return mutating((self, args, context) => {
+    context.meter.read(self.length * SIZE.element);
+    return rewrite(self, args, (value) => toNumber(value, context));
+  });
+}
+
+export const EXTENDED_ARRAY_METHODS: Methods<Value[]> = {
+  ...ARRAY_METHODS,
+  ...iteratorMethods<Value[]>((self) => self.entries()),
+  reduceRight: reducing("reduceRight"),
+  reverse: rewriting((self) => self.reverse()),
+  fill: rewriting((self, [item, start, end = Infinity], position) => self.fill(item, position(start), position(end))),
+  copyWithin: rewriting((self, [target, start, end = Infinity], position) =>
+    self.copyWithin(position(target), position(start), position(end)),
+  ),
+  toSpliced: (self, args, context) => {
+    const copy = created([...self], context);
+    splice(copy, args, context);
+    return copy;
+  },
+  with: (self, [index, item], context) => {
+    const position = toNumber(index, context);
+    return created(
+      callHost("with", () => self.with(position, item)),
+      context,
+    );
+  },
+  toString: (self: Value[], _args: Value[], context: Context) => toText(self, context),
+};

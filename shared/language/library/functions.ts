@@ -2,11 +2,8 @@
  * The built-in functions of the workflow language that depend only on their arguments. Calls to `context.meter` charge
  * their work and memory to the run's budgets, and `created` registers a new array or record.
  */
-import { digestOf } from "../../protocol/base/canonical.ts";
-import { parseJson } from "../../protocol/base/json.ts";
-import { LIMITS } from "../limits.ts";
-import { canonical, mapFields, serialize } from "../runtime/data.ts";
-import { type Eventual, after } from "../runtime/eventual.ts";
+import { mapFields } from "../runtime/data.ts";
+import { after } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
@@ -14,24 +11,23 @@ import {
   type Native,
   type Value,
   type ValueRecord,
-  callable,
+  callbackOf,
   copyFields,
   created,
   describe,
   fault,
-  isPrimitive,
   isRecord,
+  primitive,
   toNumber,
   toText,
-  tooDeep,
 } from "../runtime/values.ts";
 import { ARRAY_METHODS, join } from "./arrays.ts";
 import { DURATION_HINT, parseDuration } from "./duration.ts";
+import { STANDARD_JSON } from "./json.ts";
 import { methodOf } from "./members.ts";
+import { wrongType } from "./native.ts";
+import { sortByKey, unique } from "./sorting.ts";
 import { STRING_METHODS } from "./strings.ts";
-
-const wrongType = (expected: string, value: Value): Error =>
-  fault("L4016", `expected ${expected}, not ${describe(value)}`);
 
 export function asArray(value: Value): Value[] {
   if (Array.isArray(value)) return value;
@@ -48,36 +44,79 @@ function asRecord(value: Value): ValueRecord {
   throw wrongType("a record", value);
 }
 
-function asString(value: Value): string {
-  if (typeof value === "string") return value;
-  throw wrongType("a string", value);
+function asString(value: Value, context: Context): string {
+  if (typeof value !== "string") throw wrongType("a string", value);
+  context.meter.flatten(value);
+  return value;
 }
 
-/**
- * A function that calls a method of its first argument with the next `argumentCount` arguments. Any further ones are
- * dropped, so `map(list, trim)` works.
- */
-function fromMethod(name: string, expected: string, argumentCount: number): Native {
+/** A function that a program may call with up to that many arguments. */
+const taking = (maxArguments: number, call: Native): Fn => new Fn(call, "", { maxArguments });
+
+/** Calls a method of the first argument with the next `count` arguments. A callback may be given more. */
+function callingMethod(name: string, expected: string, count: number): Native {
   return ([self, ...args], context) => {
     const method = methodOf(self, name);
     if (method === undefined) throw wrongType(expected, self);
-    return method.call(args.slice(0, argumentCount), context);
+    return method.call(args.slice(0, count), context);
   };
 }
 
-const numeric =
-  (operation: (value: number) => number): Native =>
-  ([value], context) =>
-    operation(toNumber(value, context));
+const fromMethod = (name: string, expected: string, count: number): Fn =>
+  taking(count + 1, callingMethod(name, expected, count));
+
+/** In the standard language, `check` first refuses the arguments that only the default language accepts. */
+function restricted({ call, traits }: Fn, check: (args: Value[], context: Context) => unknown): Fn {
+  const checked =
+    (body: Native): Native =>
+    (args, context) => {
+      if (context.standard) check(args, context);
+      return body(args, context);
+    };
+  return new Fn(checked(call), "", { ...traits, asCallback: checked(traits?.asCallback ?? call) });
+}
+
+const onArrays = (fn: Fn): Fn => restricted(fn, ([first]) => asArray(first));
+const onPrimitives = (fn: Fn): Fn => restricted(fn, ([first], context) => primitive(first, context));
+
+/** In the standard language, the callback gets an item and its index, but not the array. */
+function visiting(name: "map" | "filter" | "find" | "some" | "every"): Native {
+  return ([list, callback], context) => {
+    const items = asArray(list);
+    const call = callbackOf(callback);
+    return ARRAY_METHODS[name](
+      items,
+      [new Fn((args) => call(context.standard ? args.slice(0, 2) : args, context))],
+      context,
+    );
+  };
+}
+
+const numeric = (operation: (value: number) => number): Fn =>
+  taking(1, ([value], context) => operation(toNumber(value, context)));
 
 /** Combines numbers that are given in one array or as separate arguments. */
-function aggregate(combine: (a: number, b: number) => number, initial: number): Native {
-  return (args, context) => {
+function aggregate(combine: (a: number, b: number) => number, initial: number): Fn {
+  const asCallback: Native = (args, context) => {
     const items = Array.isArray(args[0]) ? args[0] : args;
     context.meter.read(items.length * SIZE.element);
     return items.reduce<number>((total, item) => combine(total, toNumber(item, context)), initial);
   };
+  const call: Native = (args, context) => {
+    if (!context.legacy && Array.isArray(args[0]) && args.slice(1).some((arg) => arg !== undefined)) {
+      throw fault("L4016", "expected either one array or separate numbers");
+    }
+    return asCallback(args, context);
+  };
+  return new Fn(call, "", { asCallback });
 }
+
+const splitWithoutLimit = callingMethod("split", "a string", 1);
+const splitWithLimit = callingMethod("split", "a string", 2);
+const split = new Fn((args, context) => (context.legacy ? splitWithoutLimit : splitWithLimit)(args, context), "", {
+  maxArguments: 3,
+  asCallback: splitWithoutLimit,
+});
 
 function fieldNames(value: Value, context: Context): string[] {
   const names = Object.keys(asRecord(value));
@@ -85,47 +124,32 @@ function fieldNames(value: Value, context: Context): string[] {
   return names;
 }
 
-function listFields(select: (key: string, value: Value, context: Context) => Value): Native {
-  return ([record], context) =>
+function listFields(select: (key: string, value: Value, context: Context) => Value): Fn {
+  return taking(1, ([record], context) =>
     created(
       fieldNames(record, context).map((key) => select(key, asRecord(record)[key], context)),
       context,
-    );
+    ),
+  );
 }
 
-/** Places a value in the total order: first by rank, then by the key within that rank. */
-function sortKey(value: Value, context: Context): { rank: number; key: number | string } {
-  if (typeof value === "number") return Number.isNaN(value) ? { rank: 2, key: 0 } : { rank: 1, key: value };
-  if (typeof value === "string") return { rank: 3, key: toText(value, context) };
-  if (isPrimitive(value)) return { rank: 0, key: [undefined, null, false, true].indexOf(value) };
-  return { rank: 4, key: serialize(value, context, canonical) };
+function merge(records: Value[], context: Context): Value {
+  const merged = created({}, context);
+  for (const record of records) copyFields(merged, asRecord(record), context);
+  return merged;
 }
 
-function sort([list, by]: Value[], context: Context): Eventual<Value> {
-  const items = [...asArray(list)];
-  context.meter.read(items.length * Math.log2(items.length + 1) * SIZE.field);
-  const keyOf = new Fn(([item]) => (by === undefined ? item : callable(by, "the sort key").call([item], context)));
-  return after(ARRAY_METHODS.map(items, [keyOf], context), (keys) => {
-    const rows = asArray(keys).map((key, index) => ({ item: items[index], ...sortKey(key, context) }));
-    rows.sort((a, b) => a.rank - b.rank || (a.key < b.key ? -1 : Number(a.key > b.key)));
-    return created(
-      rows.map(({ item }) => item),
-      context,
-    );
-  });
+function len([value]: Value[], context: Context): number {
+  if (typeof value === "string" || Array.isArray(value)) return value.length;
+  if (context.standard) throw wrongType("an array or a string", value);
+  if (isRecord(value)) return fieldNames(value, context).length;
+  throw wrongType("an array, a string or a record", value);
 }
 
-function unique([list]: Value[], context: Context): Value {
-  const firsts = new Map<string, Value>();
-  context.meter.spend(asArray(list).length);
-  for (const item of asArray(list)) {
-    const { rank, key } = sortKey(item, context);
-    const text = `${rank}${key}`;
-    // Long keys are hashed, because V8 looks up very long strings slowly.
-    const id = text.length > LIMITS.fieldNameLength ? digestOf(text) : text;
-    if (!firsts.has(id)) firsts.set(id, item);
-  }
-  return created([...firsts.values()], context);
+function replace([text, search, replacement]: Value[], context: Context): string {
+  if (context.standard) primitive(replacement, context);
+  const parts = STRING_METHODS.split(asString(text, context), [asString(search, context)], context);
+  return join(asArray(parts), [asString(replacement, context)], context);
 }
 
 function range([first, second]: Value[], context: Context): Value {
@@ -137,85 +161,47 @@ function range([first, second]: Value[], context: Context): Value {
   return numbers;
 }
 
-/** Registers each array and record in a parsed JSON value, and enforces the depth limit. */
-function registerParsed(value: Value, context: Context, depth: number): void {
-  if (!Array.isArray(value) && !isRecord(value)) return;
-  if (depth > LIMITS.valueDepth) throw tooDeep("the JSON text");
-  const members = Object.values(created(value, context));
-  if (!Array.isArray(value)) context.meter.allocate(members.length * SIZE.field);
-  for (const member of members) registerParsed(member, context, depth + 1);
-}
-
-function parse([text]: Value[], context: Context): Value {
-  context.meter.allocateString(asString(text).length);
-  const value = parseJson(asString(text)) as Value;
-  if (value === undefined) throw fault("L4016", "the argument of json.parse is not valid JSON");
-  registerParsed(value, context, 1);
-  return value;
-}
-
-const toFunctions = (natives: Record<string, Native>): ValueRecord => mapFields(natives, (call) => new Fn(call));
-
-const FUNCTIONS: Record<string, Native> = {
+export const LIBRARY: ValueRecord = {
   keys: listFields((key) => key),
   values: listFields((_key, value) => value),
   entries: listFields((key, value, context) => created([key, value], context)),
-  has: ([record, key], context) => Object.hasOwn(asRecord(record), toText(key, context)),
-  merge: (records, context) => {
-    const merged = created({}, context);
-    for (const record of records) copyFields(merged, asRecord(record), context);
-    return merged;
-  },
-  len: ([value], context) => {
-    if (typeof value === "string" || Array.isArray(value)) return value.length;
-    if (isRecord(value)) return fieldNames(value, context).length;
-    throw wrongType("an array, a string or a record", value);
-  },
-  map: fromMethod("map", "an array", 1),
-  filter: fromMethod("filter", "an array", 1),
-  find: ([list, test], context) => after(ARRAY_METHODS.find(asArray(list), [test], context), (item) => item ?? null),
-  some: fromMethod("some", "an array", 1),
-  every: fromMethod("every", "an array", 1),
-  sort,
-  slice: fromMethod("slice", "an array or a string", 2),
-  concat: fromMethod("concat", "an array or a string", Infinity),
+  has: taking(2, ([record, key], context) => Object.hasOwn(asRecord(record), toText(key, context))),
+  merge: restricted(new Fn(merge), ([first, second]) => [asRecord(first), asRecord(second)]),
+  len: taking(1, len),
+  map: taking(2, visiting("map")),
+  filter: taking(2, visiting("filter")),
+  find: taking(2, (args, context) => after(visiting("find")(args, context), (item) => item ?? null)),
+  some: taking(2, visiting("some")),
+  every: taking(2, visiting("every")),
+  sort: taking(2, ([list, by], context) => sortByKey(asArray(list), by, context)),
+  slice: onArrays(fromMethod("slice", "an array or a string", 2)),
+  concat: onArrays(fromMethod("concat", "an array or a string", Infinity)),
   join: fromMethod("join", "an array", 1),
   reverse: fromMethod("toReversed", "an array", 0),
-  unique,
-  range,
-  sum: aggregate((a, b) => a + b, 0),
-  split: fromMethod("split", "a string", 1),
+  unique: taking(1, ([list], context) => unique(asArray(list), context)),
+  range: taking(2, range),
+  sum: onArrays(aggregate((a, b) => a + b, 0)),
+  split,
   trim: fromMethod("trim", "a string", 0),
   lower: fromMethod("toLowerCase", "a string", 0),
   upper: fromMethod("toUpperCase", "a string", 0),
   startsWith: fromMethod("startsWith", "a string", 1),
   endsWith: fromMethod("endsWith", "a string", 1),
-  contains: fromMethod("includes", "an array or a string", 1),
-  replace: ([text, search, replacement], context) =>
-    join(asArray(STRING_METHODS.split(asString(text), [asString(search)], context)), [asString(replacement)], context),
-  min: aggregate(Math.min, Infinity),
-  max: aggregate(Math.max, -Infinity),
-  abs: numeric(Math.abs),
-  floor: numeric(Math.floor),
-  ceil: numeric(Math.ceil),
-  round: numeric(Math.round),
-  parseNumber: numeric(Number),
-  assert: ([condition, message], context) => {
+  contains: onPrimitives(fromMethod("includes", "an array or a string", 1)),
+  replace: taking(3, replace),
+  min: onPrimitives(aggregate(Math.min, Infinity)),
+  max: onPrimitives(aggregate(Math.max, -Infinity)),
+  ...mapFields({ abs: Math.abs, floor: Math.floor, ceil: Math.ceil, round: Math.round, parseNumber: Number }, numeric),
+  assert: taking(2, ([condition, message], context) => {
     if (!condition) throw fault("L4012", message === undefined ? undefined : toText(message, context));
     return undefined;
-  },
-  duration: ([text]) => {
-    const ms = parseDuration(asString(text));
+  }),
+  duration: taking(1, ([text], context) => {
+    const ms = parseDuration(asString(text, context));
     if (Number.isNaN(ms)) throw fault("L4016", DURATION_HINT);
     return ms;
-  },
-};
-
-const stringify: Native = ([value], context) => (value === undefined ? undefined : serialize(value, context));
-
-export const LIBRARY: ValueRecord = {
-  ...toFunctions(FUNCTIONS),
-  json: Object.freeze(toFunctions({ parse, stringify })),
+  }),
+  json: STANDARD_JSON,
   undefined,
   NaN: Number.NaN,
   Infinity,

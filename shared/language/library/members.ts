@@ -1,10 +1,14 @@
-/** Implements `a.b` and `a[b]`: a record's own fields, and other values' indexes, length and built-in methods. */
+/**
+ * Implements `a.b`, `a[b]`, `in` and `delete`: a record's own fields, and other values' indexes, properties and
+ * built-in methods.
+ */
 import { SIZE } from "../runtime/meter.ts";
 import {
   type Context,
   Fn,
   Instance,
   type Value,
+  type ValueRecord,
   assertWritable,
   describe,
   errorTypeOf,
@@ -17,30 +21,72 @@ import {
   setField,
   toText,
 } from "../runtime/values.ts";
-import { ARRAY_METHODS, type Method } from "./arrays.ts";
-import { NUMBER_METHODS, STRING_METHODS } from "./strings.ts";
+import { ARRAY_METHODS, EXTENDED_ARRAY_METHODS } from "./arrays.ts";
+import { MAP_METHODS, SET_METHODS } from "./collections.ts";
+import { DATE_METHODS } from "./dates.ts";
+import { ITERATOR_METHODS } from "./iterators.ts";
+import type { Methods } from "./native.ts";
+import { BOOLEAN_METHODS, EXTENDED_NUMBER_METHODS, NUMBER_METHODS } from "./numbers.ts";
+import { REGEXP_METHODS, RegExpValue, assignLastIndex } from "./regexps.ts";
+import { SORTING_METHODS } from "./sorting.ts";
+import { EXTENDED_STRING_METHODS, STRING_METHODS, toExplicitText } from "./strings.ts";
 
-function bind<T>(methods: Record<string, Method<T>>, self: T, name: string): Fn | undefined {
-  const method = Object.hasOwn(methods, name) ? methods[name] : undefined;
-  return method && new Fn((args, context) => method(self, args, context));
+type Kind = Instance["kind"] | "array" | "string" | "number" | "boolean" | "record" | "function";
+
+function kindOf(value: NonNullable<Value>): Kind {
+  if (typeof value !== "object") return typeof value as Kind;
+  if (Array.isArray(value)) return "array";
+  if (value instanceof Instance) return value.kind;
+  return value instanceof Fn ? "function" : "record";
 }
 
-/** Returns a built-in method, bound to its receiver. */
-export function methodOf(self: Value, name: Value): Fn | undefined {
-  if (typeof name !== "string") return undefined;
-  if (Array.isArray(self)) return bind(ARRAY_METHODS, self, name);
-  if (typeof self === "string") return bind(STRING_METHODS, self, name);
-  return typeof self === "number" ? bind(NUMBER_METHODS, self, name) : undefined;
-}
+const RECORD_METHODS: Methods<ValueRecord> = {
+  hasOwnProperty: (self: ValueRecord, [key]: Value[], context: Context) => hasOwnMember(self, key, context),
+  toString: (self: ValueRecord, _args: Value[], context: Context) => toExplicitText(self, context),
+};
 
-/** Returns what `self[key](...)` calls. */
-export const getMethod = (self: Value, key: Value, context: Context): Value =>
-  methodOf(self, key) ?? getMember(self, key, context);
+const STANDARD_METHODS: Partial<Record<Kind, Methods<never>>> = {
+  array: ARRAY_METHODS,
+  string: STRING_METHODS,
+  number: NUMBER_METHODS,
+};
 
-/** The name of every built-in method, of any type. */
-export const METHOD_NAMES: ReadonlySet<string> = new Set(
-  [ARRAY_METHODS, STRING_METHODS, NUMBER_METHODS].flatMap((methods) => Object.keys(methods)),
-);
+/** The methods of each kind of value in an extended run. */
+export const METHODS: Readonly<Record<Kind, Methods<never>>> = {
+  array: { ...EXTENDED_ARRAY_METHODS, ...SORTING_METHODS },
+  string: EXTENDED_STRING_METHODS,
+  number: EXTENDED_NUMBER_METHODS,
+  boolean: BOOLEAN_METHODS,
+  record: RECORD_METHODS,
+  function: {},
+  Set: SET_METHODS,
+  Map: MAP_METHODS,
+  Date: DATE_METHODS,
+  RegExp: REGEXP_METHODS,
+  Iterator: ITERATOR_METHODS,
+};
+
+const namesIn = (tables: Partial<Record<Kind, Methods<never>>>): ReadonlySet<string> =>
+  new Set(Object.values(tables).flatMap((methods) => Object.keys(methods)));
+
+/** The name of every built-in method, of any kind of value. */
+export const METHOD_NAMES = namesIn(METHODS);
+export const STANDARD_METHOD_NAMES = namesIn(STANDARD_METHODS);
+
+/** What JavaScript would find on a value. Reading one of these that we lack is an error, and never `undefined`. */
+const JAVASCRIPT_PROTOTYPES: Readonly<Record<Kind, object>> = {
+  array: Array.prototype,
+  string: String.prototype,
+  number: Number.prototype,
+  boolean: Boolean.prototype,
+  record: Object.prototype,
+  function: Function.prototype,
+  Set: Set.prototype,
+  Map: Map.prototype,
+  Date: Date.prototype,
+  RegExp: RegExp.prototype,
+  Iterator: Object.getPrototypeOf([].keys()) as object,
+};
 
 /** The members of a global such as `Math` or `Array`, or undefined if the value is not such a global. */
 export function staticNamesOf(value: Value): string[] | undefined {
@@ -48,11 +94,103 @@ export function staticNamesOf(value: Value): string[] | undefined {
   return isRecord(members) ? Object.getOwnPropertyNames(members) : undefined;
 }
 
-/** Implements `key in self`. */
+/** Returns a built-in method, bound to its receiver. Without a context, it finds only the standard language's. */
+export function methodOf(self: Value, name: Value, context?: Context): Fn | undefined {
+  if (typeof name !== "string" || isNullish(self)) return undefined;
+  context?.meter.flatten(name);
+  const kind = kindOf(self);
+  // A run that was migrated to a newer program can have instances without being extended.
+  const methods = self instanceof Instance || (context && isExtended(context)) ? METHODS[kind] : STANDARD_METHODS[kind];
+  const method = methods && Object.hasOwn(methods, name) ? methods[name] : undefined;
+  if (method === undefined || (kind === "record" && Object.hasOwn(self as ValueRecord, name))) return undefined;
+  return new Fn((args, caller) => {
+    if (typeof self === "string") caller.meter.flatten(self);
+    return method(self as never, args, caller);
+  });
+}
+
+/** Returns what `self[key](...)` calls. */
+export const getMethod = (self: Value, key: Value, context: Context): Value =>
+  methodOf(self, key, context) ?? getMember(self, key, context);
+
+/** Converts a key to a number if it is numeric, and otherwise to a string. */
+function toIndexOrName(key: Value, context: Context): string | number {
+  if (typeof key === "number" || key === "length") return key;
+  const name = toText(key, context);
+  return String(Number(name)) === name ? Number(name) : name;
+}
+
+/** Reads what an error inherits in JavaScript. Its stack has no frames, so that editing the program cannot change it. */
+function errorMember(self: ValueRecord, name: string, context: Context): Value {
+  const type = isExtended(context) ? errorTypeOf(self) : undefined;
+  if (type === undefined || name === "name") return type;
+  return name === "stack" ? toText(self, context) : undefined;
+}
+
+function propertyOf(self: Value, name: string): Value {
+  if (self instanceof Instance) return self.property?.(name);
+  // The result of a search is an array with fields such as `index`.
+  const fields = self instanceof Fn ? self.traits?.members : Array.isArray(self) ? self : undefined;
+  return fields && Object.hasOwn(fields, name) ? (fields as ValueRecord)[name] : undefined;
+}
+
+export function getMember(self: Value, key: Value, context: Context): Value {
+  if (isRecord(self)) {
+    const field = toText(key, context);
+    return Object.hasOwn(self, field) ? self[field] : errorMember(self, field, context);
+  }
+  const name = toIndexOrName(key, context);
+  if (isNullish(self)) throw fault("L4010", `cannot read "${name}" of ${self}`);
+  if (typeof self === "string" || Array.isArray(self)) {
+    if (name === "length") return self.length;
+    if (typeof self === "string") context.meter.flatten(self);
+    if (typeof name === "number") return self[name];
+  }
+  const property = propertyOf(self, String(name));
+  if (property !== undefined) return property;
+  if (methodOf(self, name, context)) throw fault("L4020", `the method ${name} is used as a value`);
+  const isAbsent = !(self instanceof Fn && (self.traits?.members || name === "prototype"));
+  if (isExtended(context) && isAbsent && !(name in JAVASCRIPT_PROTOTYPES[kindOf(self)])) return undefined;
+  throw fault("L4014", `${describe(self)} has no member "${name}"`);
+}
+
+export function setMember(self: Value, key: Value, value: Value, context: Context): void {
+  const name = toIndexOrName(key, context);
+  if (name === "__proto__") throw context.standard ? fault("L4014", 'cannot set "__proto__"') : fault("L1028");
+  if (isRecord(self)) {
+    assertWritable(self, context);
+    return setField(self, String(name), value, context);
+  }
+  if (self instanceof RegExpValue && name === "lastIndex") return assignLastIndex(self, value, context);
+  if (!Array.isArray(self) || (typeof name === "string" && name !== "length")) {
+    throw fault(isNullish(self) ? "L4010" : "L4014", `cannot set "${name}" on ${describe(self)}`);
+  }
+  assertWritable(self, context);
+  if (typeof name === "string") {
+    if (typeof value !== "number" || !isWithin(value, self)) throw fault("L4017");
+    self.length = value;
+    return;
+  }
+  if (!isWithin(name, self)) throw fault("L4019", `cannot set index ${name} of an array of length ${self.length}`);
+  if (name === self.length) context.meter.allocateElements(1, self.length);
+  self[name] = value;
+}
+
+/** Includes `length` itself: an assignment may append one element, but never leave a hole. */
+const isWithin = (index: number, { length }: Value[]): boolean =>
+  Number.isInteger(index) && index >= 0 && index <= length;
+
+export function hasOwnMember(self: Value, key: Value, context: Context): boolean {
+  const name = toText(key, context);
+  return Object.hasOwn(fieldsOf(self, context), name) || (self instanceof RegExpValue && name === "lastIndex");
+}
+
+/** Implements `key in self`. A record has only its own fields, and an error also its name and stack. */
 export function hasMember(key: Value, self: Value, context: Context): boolean {
   if (isPrimitive(self)) throw fault("L4016", `cannot use \`in\` on ${describe(self)}`);
   const name = toText(key, context);
-  return Object.hasOwn(fieldsOf(self, context), name) || getMethod(self, name, context) !== undefined;
+  if (hasOwnMember(self, name, context)) return true;
+  return (isRecord(self) ? getMember : getMethod)(self, name, context) !== undefined;
 }
 
 /** Implements `delete self[key]`. */
@@ -76,51 +214,3 @@ export function keysOf(self: Value, context: Context): string[] {
   context.meter.read(keys.length * SIZE.field);
   return keys;
 }
-
-/** Converts a key to a number if it is numeric, and otherwise to a string. */
-function toIndexOrName(key: Value, context: Context): string | number {
-  if (typeof key === "number" || key === "length") return key;
-  const name = toText(key, context);
-  return String(Number(name)) === name ? Number(name) : name;
-}
-
-export function getMember(self: Value, key: Value, context: Context): Value {
-  if (isRecord(self)) {
-    const field = toText(key, context);
-    if (Object.hasOwn(self, field)) return self[field];
-    return field === "name" && isExtended(context) ? errorTypeOf(self) : undefined;
-  }
-  const name = toIndexOrName(key, context);
-  if (isNullish(self)) throw fault("L4010", `cannot read "${name}" of ${self}`);
-  if (typeof self === "string" || Array.isArray(self)) {
-    if (typeof name === "number") return self[name];
-    if (name === "length") return self.length;
-  }
-  if (methodOf(self, name)) throw fault("L4020", `the method ${name} is used as a value`);
-  throw fault("L4014", `${describe(self)} has no member "${name}"`);
-}
-
-export function setMember(self: Value, key: Value, value: Value, context: Context): void {
-  const name = toIndexOrName(key, context);
-  if (name === "__proto__") throw fault("L1028");
-  if (isRecord(self)) {
-    assertWritable(self, context);
-    return setField(self, String(name), value, context);
-  }
-  if (!Array.isArray(self) || (typeof name === "string" && name !== "length")) {
-    throw fault(isNullish(self) ? "L4010" : "L4014", `cannot set "${name}" on ${describe(self)}`);
-  }
-  assertWritable(self, context);
-  if (typeof name === "string") {
-    if (typeof value !== "number" || !isWithin(value, self)) throw fault("L4017");
-    self.length = value;
-    return;
-  }
-  if (!isWithin(name, self)) throw fault("L4019", `cannot set index ${name} of an array of length ${self.length}`);
-  if (name === self.length) context.meter.allocateElements(1, self.length);
-  self[name] = value;
-}
-
-/** Includes `length` itself: an assignment may append one element, but never leave a hole. */
-const isWithin = (index: number, { length }: Value[]): boolean =>
-  Number.isInteger(index) && index >= 0 && index <= length;

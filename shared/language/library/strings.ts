@@ -1,32 +1,51 @@
-/** The methods of strings and numbers. A result that could be huge is checked against the limits before it is built. */
+/** `String` and the methods of strings. A result that could be huge is checked against the limits before it is built. */
 import { LIMITS } from "../limits.ts";
-import { after, iterate } from "../runtime/eventual.ts";
+import { type Eventual, after, iterate } from "../runtime/eventual.ts";
 import {
   type Context,
   Fn,
+  Instance,
+  type Native,
   type Primitive,
   type Value,
+  type ValueRecord,
+  callbackOf,
   created,
+  errorTypeOf,
   fault,
+  hasOwnConversion,
+  isRecord,
+  joinTexts,
   primitive,
   toNumber,
   toText,
 } from "../runtime/values.ts";
-import { type Method, join } from "./arrays.ts";
+import { LOCALE_UNITS, withLocale } from "./locale.ts";
+import {
+  type Hint,
+  type Method,
+  type Methods,
+  callHost,
+  charged,
+  defineType,
+  fromHost,
+  tableOf,
+  toFunction,
+} from "./native.ts";
+import { MATCHING_METHODS, type Match, RegExpValue, assertGlobal, matchesOf, splitAt } from "./regexps.ts";
 
 type NativeMethods = Record<string, (...args: Primitive[]) => Primitive>;
 
 /** Calls JavaScript's method of that name. It receives only primitives, and none of these takes more than two. */
-function native(name: string): Method<string | number> {
-  return (self, [first, second], context) => {
-    let result: Primitive;
-    try {
-      result = (self as unknown as NativeMethods)[name]?.(primitive(first, context), primitive(second, context));
-    } catch (thrown) {
-      throw thrown instanceof RangeError ? fault("L4016", `the argument of ${name} is out of range`) : thrown;
-    }
-    if (typeof result === "string") context.meter.allocateString(result.length);
-    return result;
+function native(name: string, ...hints: Hint[]): Method<string> {
+  return (self, args, context) => {
+    if (args[0] instanceof RegExpValue)
+      throw fault("L4016", `${name} does not take a regular expression; use \`test\``);
+    const [first, second] = [primitive(args[0], context, hints[0]), primitive(args[1], context, hints[1])];
+    return charged(
+      callHost(name, () => (self as unknown as NativeMethods)[name]?.(first, second)),
+      context,
+    );
   };
 }
 
@@ -37,7 +56,7 @@ function chargeSearch(text: string, pattern: string, context: Context): void {
 
 /** A method that reads the whole string, possibly in search of its first argument. */
 function scanning(name: string): Method<string> {
-  const method = native(name);
+  const method = native(name, "string");
   return (self, args, context) => {
     chargeSearch(self, toText(args[0] ?? "", context), context);
     return method(self, args, context);
@@ -45,7 +64,7 @@ function scanning(name: string): Method<string> {
 }
 
 function growing(name: string, resultLength: (self: string, count: number) => number): Method<string> {
-  const method = native(name);
+  const method = native(name, "number", "string");
   return (self, args, context) => {
     const length = resultLength(self, toNumber(args[0], context));
     // Above the limit, `allocateString` throws. An infinite length is left to the method's own range error.
@@ -58,76 +77,165 @@ function split(self: string, [separator, limit = -1]: Value[], context: Context)
   // As in JavaScript, the limit is an unsigned 32-bit number, so -1 means no limit.
   const count = Math.min(toNumber(limit, context) >>> 0, LIMITS.arrayLength + 1);
   if (separator === undefined) return created([self].slice(0, count), context);
+  if (separator instanceof RegExpValue) return splitAt(separator, self, count, context);
   const pattern = toText(separator, context);
   chargeSearch(self, pattern, context);
   context.meter.allocateString(self.length);
   return created(self.split(pattern, count), context);
 }
 
-/** Expands `$$`, `$&`, `` $` `` and `$'` in a replacement. */
-function expand(template: string, text: string, start: number, end: number, context: Context): string {
+/** Returns what a reference such as `$&`, `$1` or `$<name>` stands for. */
+function resolve(reference: string, { index, texts, groups }: Match, text: string): Value {
+  if (reference === "$$") return "$";
+  if (reference === "$&") return texts[0];
+  if (reference === "$`") return text.slice(0, index);
+  if (reference === "$'") return text.slice(index + texts[0].length);
+  const name = reference.slice(2, -1);
+  if (groups && reference.startsWith("$<")) return Object.hasOwn(groups, name) ? groups[name] : "";
+  // If there is no group 12, then `$12` is group 1 and a "2".
+  const digits = Number(reference.slice(1)) < texts.length ? reference.slice(1) : reference.slice(1, 2);
+  if (Number(digits) === 0 || Number(digits) >= texts.length) return reference;
+  return (texts[Number(digits)] ?? "") + reference.slice(1 + digits.length);
+}
+
+function expand(template: string, match: Match, text: string, context: Context): string {
   if (!template.includes("$")) return template;
-  const patterns = new Map([
-    ["$$", "$"],
-    ["$&", text.slice(start, end)],
-    ["$`", text.slice(0, start)],
-    ["$'", text.slice(end)],
-  ]);
-  return join(
-    template.split(/(\$[$&`'])/).map((part) => patterns.get(part) ?? part),
-    [""],
+  // Each `$<` without an end is searched to the end of the template.
+  if (match.groups) context.meter.read(template.length * (template.split("$<").length - 1));
+  const numbered = match.texts.length > 1 ? /(\$(?:[$&`']|\d\d?))/ : /(\$[$&`'])/;
+  const parts = template.split(match.groups ? /(\$(?:[$&`']|\d\d?|<[^>]*>))/ : numbered);
+  return joinTexts(
+    parts.map((part, index) => (index % 2 === 0 ? part : resolve(part, match, text))),
+    "",
     context,
   );
 }
 
-function replacing(maxMatches: number): Method<string> {
-  return (self, [search, replacement], context) => {
-    const pattern = toText(search, context);
-    chargeSearch(self, pattern, context);
-    const parts: string[] = [];
-    let end = 0;
-    const done = iterate<true>({ length: Math.min(maxMatches, self.length + 1) }, (count) => {
-      const start = pattern === "" ? count : self.indexOf(pattern, end);
-      if (start < 0) return true;
-      context.meter.allocateElements(2);
-      parts.push(self.slice(end, start));
-      end = start + pattern.length;
-      const inserted =
-        replacement instanceof Fn
-          ? replacement.call([pattern, start, self], context)
-          : expand(toText(replacement, context), self, start, end, context);
-      return after(inserted, (value) => void parts.push(toText(value, context)));
-    });
-    return after(done, () => join([...parts, self.slice(end)], [""], context));
+/** Returns a function that gives the next match, given how many there were and where the last one ended. */
+function finder(
+  self: string,
+  search: Value,
+  all: boolean,
+  context: Context,
+): (count: number, end: number) => Match | undefined {
+  if (search instanceof RegExpValue) {
+    if (all) assertGlobal(search, "replaceAll");
+    const matches = matchesOf(search, self, context);
+    return (count) => matches[count];
+  }
+  const pattern = toText(search, context);
+  chargeSearch(self, pattern, context);
+  return (count, end) => {
+    if (count > (all ? self.length : 0)) return undefined;
+    const index = pattern === "" ? count : self.indexOf(pattern, end);
+    return index < 0 ? undefined : { index, texts: [pattern], groups: undefined };
   };
 }
 
+function replacing(all: boolean): Method<string> {
+  return (self, [search, replacement], context) => {
+    if (context.standard) primitive(replacement, context);
+    const find = finder(self, search, all, context);
+    const replace = (match: Match): Eventual<Value> =>
+      replacement instanceof Fn
+        ? callbackOf(replacement)([...match.texts, match.index, self, ...(match.groups ? [match.groups] : [])], context)
+        : expand(toText(replacement, context), match, self, context);
+    const parts: string[] = [];
+    let end = 0;
+    const done = iterate<true>({ length: Infinity }, (count) => {
+      const match = find(count, end);
+      if (match === undefined) return true;
+      context.meter.allocateElements(2);
+      parts.push(self.slice(end, match.index));
+      end = match.index + match.texts[0].length;
+      return after(replace(match), (value) => void parts.push(toText(value, context)));
+    });
+    return after(done, () => joinTexts([...parts, self.slice(end)], "", context));
+  };
+}
+
+/** The methods of the standard language. */
 export const STRING_METHODS = {
-  trim: scanning("trim"),
-  trimStart: scanning("trimStart"),
-  trimEnd: scanning("trimEnd"),
-  toLowerCase: native("toLowerCase"),
-  toUpperCase: native("toUpperCase"),
-  startsWith: native("startsWith"),
-  endsWith: native("endsWith"),
-  includes: scanning("includes"),
-  indexOf: scanning("indexOf"),
-  lastIndexOf: scanning("lastIndexOf"),
-  slice: native("slice"),
-  substring: native("substring"),
+  ...tableOf("trim trimStart trimEnd includes indexOf lastIndexOf", scanning),
+  ...tableOf("toLowerCase toUpperCase slice substring at charAt", native),
+  ...tableOf("startsWith endsWith", (name) => native(name, "string")),
   split,
-  replace: replacing(1),
-  replaceAll: replacing(Infinity),
+  replace: replacing(false),
+  replaceAll: replacing(true),
   repeat: growing("repeat", (self, count) => self.length * count),
   padStart: growing("padStart", (_self, length) => length),
   padEnd: growing("padEnd", (_self, length) => length),
-  at: native("at"),
-  charAt: native("charAt"),
-  concat: (self, args, context) => join([self, ...args.map((arg) => toText(arg, context))], [""], context),
-} satisfies Record<string, Method<string>>;
+  concat: (self, args, context) => joinTexts([self, ...args.map((arg) => toText(arg, context))], "", context),
+} satisfies Methods<string>;
 
-export const NUMBER_METHODS: Record<string, Method<number>> = {
-  toFixed: native("toFixed"),
-  toString: native("toString"),
-  toPrecision: native("toPrecision"),
+/** Accounts for Unicode normalisation, which sorts each run of combining marks in quadratic time. */
+function chargeMarks(text: string, context: Context): void {
+  context.meter.read(text.length * 16);
+  for (const [run] of text.matchAll(/[\p{M}\uff9e\uff9f]{32,}/gu)) context.meter.read(run.length ** 2);
+}
+
+const NORMALIZE_CHUNK = 65_536;
+
+function normalize(self: string, [form = "NFC"]: Value[], context: Context): string {
+  const name = toText(form, context);
+  const apply = (text: string): string => callHost("normalize", () => text.normalize(name));
+  chargeMarks(self, context);
+  // One character can become 18, so a long result is first measured in parts.
+  let length = 0;
+  for (let end = NORMALIZE_CHUNK; end < self.length; end += NORMALIZE_CHUNK) {
+    length += apply(self.slice(end - NORMALIZE_CHUNK, end)).length;
+    if (length > LIMITS.stringLength) context.meter.allocateString(length);
+  }
+  return charged(apply(self), context);
+}
+
+export const EXTENDED_STRING_METHODS: Methods<string> = {
+  ...STRING_METHODS,
+  ...MATCHING_METHODS,
+  ...tableOf("charCodeAt codePointAt substr", native),
+  ...tableOf("trimLeft trimRight isWellFormed toWellFormed", scanning),
+  ...tableOf("toString valueOf", (): Method<string> => (self) => self),
+  ...tableOf("toLocaleLowerCase toLocaleUpperCase", (name): Method<string> => {
+    return (self, [locales], context) => {
+      chargeMarks(self, context);
+      return withLocale(name, [locales], context, (tags) => self[name as "toLocaleLowerCase"](tags));
+    };
+  }),
+  normalize,
+  localeCompare: (self, [other, ...locale], context) => {
+    const text = toText(other, context);
+    chargeMarks(self, context);
+    chargeMarks(text, context);
+    if (locale.length === 0) return self.localeCompare(text, "en-US");
+    context.meter.spend(LOCALE_UNITS.compare);
+    return withLocale("localeCompare", locale, context, (...settings) => self.localeCompare(text, ...settings));
+  },
+};
+
+/** Like `String(value)`. Unlike an implicit conversion, it also gives text such as "[object Object]". */
+export function toExplicitText(value: Value, context: Context): string {
+  if (value instanceof Instance && !value.toPrimitive && value.kind !== "Iterator") return `[object ${value.kind}]`;
+  const isPlain = isRecord(value) && !errorTypeOf(value) && !hasOwnConversion(value);
+  return isPlain ? "[object Object]" : toText(value, context);
+}
+
+function fromCodes(name: "fromCharCode" | "fromCodePoint"): Native {
+  return (args, context) => {
+    const codes = args.map((arg) => toNumber(arg, context));
+    context.meter.allocateString(codes.length * 2);
+    return callHost(name, () => codes.map((code) => String[name](code)).join(""));
+  };
+}
+
+export const STRING_GLOBALS: ValueRecord = {
+  String: defineType("String", {
+    call: (args, context) => (args.length === 0 ? "" : toExplicitText(args[0], context)),
+    members: { fromCharCode: fromCodes("fromCharCode"), fromCodePoint: fromCodes("fromCodePoint") },
+  }),
+  ...Object.fromEntries(
+    [encodeURI, encodeURIComponent, decodeURI, decodeURIComponent, atob, btoa].map((call) => [
+      call.name,
+      toFunction(fromHost(call, "string")),
+    ]),
+  ),
 };

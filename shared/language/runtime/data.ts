@@ -60,9 +60,9 @@ function instanceAsJson(value: Instance, path: string): string {
 }
 
 /** Adds the fields of a program's own error that are not enumerable. A step's error has none. */
-function withErrorFields(record: ValueRecord): ValueRecord {
+export function withErrorFields(record: ValueRecord): ValueRecord {
   const name = errorTypeOf(record);
-  if (name === undefined || Object.keys(record).includes("message")) return record;
+  if (name === undefined || Object.prototype.propertyIsEnumerable.call(record, "message")) return record;
   const { message = "", cause, errors } = record;
   return { name, message, ...(cause !== undefined && { cause }), ...(errors !== undefined && { errors }), ...record };
 }
@@ -126,7 +126,10 @@ export function measure(value: Value, context: Context, depth = 0): number {
   context.meter.read(SIZE.object * 2);
   let length = 1;
   if (Array.isArray(value)) for (const item of value) length += measure(item, context, depth + 1) + 1;
-  else for (const key of Object.keys(value)) length += key.length + measure(value[key], context, depth + 1) + 4;
+  else {
+    const record = withErrorFields(value);
+    for (const key of Object.keys(record)) length += key.length + measure(record[key], context, depth + 1) + 4;
+  }
   return length;
 }
 
@@ -155,7 +158,8 @@ export function assertRecordable(value: Json, name: string, context: Context): n
 export function canonical(value: Value): string {
   if (isPrimitive(value)) return JSON.stringify(value ?? null);
   if (Array.isArray(value)) return `[${Array.from(value, canonical).join(",")}]`;
-  return canonicalFields(value as ValueRecord, Object.keys(value).sort());
+  const record = withErrorFields(value as ValueRecord);
+  return canonicalFields(record, Object.keys(record).sort());
 }
 
 /** Like `canonical`, for the given fields of a record. Undefined fields are omitted. */

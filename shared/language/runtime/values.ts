@@ -50,6 +50,8 @@ export type Traits = {
   readonly hasInstance?: (value: Value) => boolean;
   /** Static members, such as `Array.from`. */
   readonly members?: ValueRecord;
+  /** For a function of the program: how many parameters come before the first that is optional. */
+  readonly length?: number;
   /** A call that the program writes may not pass more. A callback may still get an index and an array. */
   readonly maxArguments?: number;
   /** Replaces `call` where the function is a callback, so that it does not take an index for an option. */
@@ -80,6 +82,9 @@ export abstract class Instance {
 
   /** Starts an iteration, if it is iterable. */
   cursor?(): Cursor;
+
+  /** Reads a property such as `size`. */
+  property?(name: string): Value;
 
   /** Converts it, if it has a useful conversion. */
   toPrimitive?(hint: "string" | "number"): Primitive;
@@ -119,6 +124,7 @@ export class ProgramError extends Error {
 const ERROR_TYPES: Partial<Record<Code, string>> = {
   L2004: "ReferenceError",
   L2031: "TypeError",
+  L3041: "TypeError",
   L4010: "TypeError",
   L4011: "TypeError",
   L4014: "TypeError",
@@ -159,7 +165,11 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
     context.meter.read(value.length * SIZE.character);
   }
   if (isPrimitive(value)) return value;
-  if (value instanceof Instance && value.toPrimitive) return value.toPrimitive(hint);
+  if (value instanceof Instance && value.toPrimitive) {
+    const converted = value.toPrimitive(hint);
+    if (typeof converted === "string") context.meter.allocateString(converted.length);
+    return converted;
+  }
   if (isExtended(context)) {
     if (depth > LIMITS.valueDepth) throw tooDeep("the value");
     context.meter.spend(1);
@@ -254,6 +264,12 @@ export function created<T extends Value[] | ValueRecord | Instance>(value: T, co
   return own(value, context);
 }
 
+/** Registers a new record that already has its fields. */
+export function recordOf(fields: ValueRecord, context: Context): ValueRecord {
+  context.meter.allocate(Object.keys(fields).length * SIZE.field);
+  return created(fields, context);
+}
+
 /** Like `created`, for a value whose memory has been charged. */
 export function own<T extends object>(value: T, context: Context): T {
   if (context.depth > 0) creationDepth.set(value, context.depth);
@@ -264,15 +280,19 @@ export function own<T extends object>(value: T, context: Context): T {
 export const isOwned = (value: object, { depth }: Context): boolean =>
   depth === 0 || (creationDepth.get(value) ?? 0) >= depth;
 
-/** Transfers a value that a branch has returned or thrown to the branch's parent, so that later branches cannot change it. */
-export function transferToParent(thrown: Value, parent: Context): void {
-  const queue = [thrown];
+/**
+ * Transfers a value that a branch has returned or thrown to the branch's parent, so that later branches cannot change
+ * it. Returns whether it holds one of the program's functions, whose variables cannot be transferred.
+ */
+export function transferToParent(root: Value, parent: Context): boolean {
+  const queue = [root];
   for (const value of queue) {
     parent.meter.read(SIZE.field);
     if (isPrimitive(value) || value instanceof Fn || (creationDepth.get(value) ?? 0) <= parent.depth) continue;
     creationDepth.set(value, parent.depth);
     for (const member of contentsOf(value)) queue.push(member);
   }
+  return queue.some((value) => value instanceof Fn && value.source !== "");
 }
 
 function contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {

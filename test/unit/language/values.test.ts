@@ -1,12 +1,18 @@
 /** Pure code: its meaning, the library, run-time errors and limits. */
 import { expect, test } from "vitest";
 import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
+import { assertPatternsMatchNode } from "../../support/regexp-differential.ts";
 import { TEST_SEED, runs } from "../../support/seeded.ts";
 import { assertSameAsNode } from "../../support/workflow-differential.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 test("F2.01 generated programs give the same values as Node", async () => {
   await assertSameAsNode(runs(1500), TEST_SEED);
+}, 120_000);
+
+test("generated regular expressions are refused or match as in Node", () => {
+  const count = runs(600);
+  expect(assertPatternsMatchNode(count, TEST_SEED)).toBeGreaterThan(count / 2);
 }, 120_000);
 
 test.each<[string, unknown]>([
@@ -49,7 +55,7 @@ test.each([
   ["L3025", "await fanOut(['a/b'], log, { name: 'f', key: (x) => x });"],
   ["L3041", "cotal.output({ x: 0 / 0 });"],
   ["L3041", "const a = []; a.push(a); cotal.output(a);"],
-  ["L3042", "log([log]);"],
+  ["L3042", "cotal.output([log]);"],
   ["L4010", "null.x;"],
   ["L4011", "({}).f();"],
   ["L4012", "assert(false);"],
@@ -78,7 +84,7 @@ test.each([
   expect(await evaluate(program, {}, { languageVersion: "2" })).toEqual([code]);
 });
 
-test("F2.04 no value has a member of the host", async () => {
+test("F2.04 no value of an old run has a member of the host", async () => {
   const source = `
     const found = [];
     let caught;
@@ -90,7 +96,7 @@ test("F2.04 no value has a member of the host", async () => {
       }
     }
     cotal.output(sort(unique(found)));`;
-  expect(await evaluate(source)).toEqual(["L4011", "L4014", "undefined"]);
+  expect(await evaluate(source, {}, { revision: 0 })).toEqual(["L4011", "L4014", "undefined"]);
 });
 
 test("F2.04 __proto__ in JSON is an ordinary field, and cannot be assigned", async () => {
@@ -111,7 +117,7 @@ const HUGE_TREE = "let a = []; for (const i of range(50)) { a = [a, a]; }";
 
 test.each([
   ["L4013", "while (true) {}"],
-  ["L4013", `${HUGE_TREE} json.stringify(a);`],
+  ["L4102", `${HUGE_TREE} json.stringify(a);`],
   ["L4013", `${HUGE_TREE} a.flat(60);`],
   ["L4013", "const a = range(100000); while (true) { a.includes(-1); }"],
   ["L4013", "'a'.repeat(2000000).lastIndexOf('a'.repeat(1000000) + 'b');"],
