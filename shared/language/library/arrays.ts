@@ -31,12 +31,12 @@ type Match = { readonly item: Value; readonly index: number };
  */
 function scan(
   self: Value[],
-  callback: Value,
+  [callback, thisArg]: Value[],
   context: Context,
   accept: (result: Value, item: Value, index: number) => boolean | undefined,
   order: "existing" | "forward" | "backward" = "existing",
 ): Eventual<Match | undefined> {
-  const call = callbackOf(callback);
+  const call = callbackOf(callback, "the callback", thisArg);
   const { length } = self;
   return iterate<Match>({ length }, (count) => {
     const index = order === "backward" ? length - 1 - count : count;
@@ -57,10 +57,10 @@ function extend(array: Value[], length: number, context: Context): void {
   array.length = length;
 }
 
-function map(self: Value[], [callback]: Value[], context: Context): Eventual<Value> {
+function map(self: Value[], args: Value[], context: Context): Eventual<Value> {
   const results = created<Value[]>([], context);
   const { length } = self;
-  const done = scan(self, callback, context, (result, _item, index) => {
+  const done = scan(self, args, context, (result, _item, index) => {
     extend(results, index, context);
     return appendAll(results, [result], context);
   });
@@ -77,9 +77,9 @@ function withoutHoles(items: Value[], context: Context): Value[] {
 }
 
 function collecting(select: (result: Value, item: Value, context: Context) => readonly Value[]): Method<Value[]> {
-  return (self, [callback], context) => {
+  return (self, args, context) => {
     const results = created<Value[]>([], context);
-    const done = scan(self, callback, context, (result, item) =>
+    const done = scan(self, args, context, (result, item) =>
       appendAll(results, select(result, item, context), context),
     );
     return after(done, () => results);
@@ -87,7 +87,7 @@ function collecting(select: (result: Value, item: Value, context: Context) => re
 }
 
 function finding(order: "forward" | "backward", select: (match: Match | undefined) => Value): Method<Value[]> {
-  return (self, [callback], context) => after(scan(self, callback, context, Boolean, order), select);
+  return (self, args, context) => after(scan(self, args, context, Boolean, order), select);
 }
 
 function searching(name: "includes" | "indexOf" | "lastIndexOf"): Method<Value[]> {
@@ -173,15 +173,15 @@ export const ARRAY_METHODS = {
   findIndex: finding("forward", (match) => match?.index ?? -1),
   findLast: finding("backward", (match) => match?.item),
   findLastIndex: finding("backward", (match) => match?.index ?? -1),
-  some: (self, [callback], context) => after(scan(self, callback, context, Boolean), Boolean),
-  every: (self, [callback], context) =>
+  some: (self, args, context) => after(scan(self, args, context, Boolean), Boolean),
+  every: (self, args, context) =>
     after(
-      scan(self, callback, context, (result) => !result),
+      scan(self, args, context, (result) => !result),
       (match) => !match,
     ),
-  forEach: (self, [callback], context) =>
+  forEach: (self, args, context) =>
     after(
-      scan(self, callback, context, () => false),
+      scan(self, args, context, () => false),
       () => undefined,
     ),
   reduce: reducing("reduce"),

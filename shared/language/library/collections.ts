@@ -129,8 +129,8 @@ const COMMON_METHODS: Methods<Collection> = {
     self.entries.clear();
     return undefined;
   },
-  forEach: (self, [callback], context) => {
-    const call = callbackOf(callback);
+  forEach: (self, [callback, thisArg], context) => {
+    const call = callbackOf(callback, "the callback", thisArg);
     const entries = self.entries.entries();
     const done = iterate<true>({ length: Infinity }, () => {
       const next = entries.next();

@@ -12,13 +12,17 @@ import {
   ProgramError,
   type Value,
   type ValueRecord,
+  assertWritable,
   callbackOf,
   created,
   errorTypeOf,
   fault,
+  fieldOrMethod,
   isExtended,
   isPrimitive,
   isRecord,
+  own,
+  recordOf,
   toText,
   tooDeep,
 } from "../runtime/values.ts";
@@ -38,21 +42,24 @@ function registerParsed(value: Value, context: Context, depth: number): void {
   for (const member of members) registerParsed(member, context, depth + 1);
 }
 
-/** Calls the reviver for the members of `value`, and then for `value` itself. */
-function revive(key: string, value: Value, reviver: Native, context: Context, depth: number): Eventual<Value> {
+/** Calls the reviver for the members of `holder[key]`, and then for that value itself. */
+function revive(holder: Value, key: string, reviver: Fn, context: Context, depth: number): Eventual<Value> {
+  const value = getMember(holder, key, context);
   context.meter.read(SIZE.field);
   if (depth > LIMITS.valueDepth + 1) throw tooDeep("the JSON text");
   const keys = isPrimitive(value) ? [] : keysOf(value, context);
   const done = iterate(keys, (index) => {
     const name = keys[index] as string;
-    return after(revive(name, getMember(value, name, context), reviver, context, depth + 1), (member): undefined => {
+    return after(revive(value, name, reviver, context, depth + 1), (member): undefined => {
       if (member !== undefined) setMember(value, name, member, context);
-      // As in JavaScript, this leaves a hole in an array.
-      else if (Array.isArray(value)) Reflect.deleteProperty(value, name);
-      else deleteMember(value, name, context);
+      else if (Array.isArray(value)) {
+        // The reviver can put any array here through `this`. As in JavaScript, deleting leaves a hole.
+        assertWritable(value, context);
+        Reflect.deleteProperty(value, name);
+      } else deleteMember(value, name, context);
     });
   });
-  return after(done, () => reviver([key, value], context));
+  return after(done, () => callbackOf(reviver, "the reviver", holder)([key, value], context));
 }
 
 function parse(name: string, text: string, reviver: Value, context: Context): Eventual<Value> {
@@ -61,12 +68,12 @@ function parse(name: string, text: string, reviver: Value, context: Context): Ev
   const value = parseJson(text) as Value;
   if (value === undefined) throw fault("L4016", `the argument of ${name} is not valid JSON`, "SyntaxError");
   registerParsed(value, context, 1);
-  return reviver instanceof Fn ? revive("", value, callbackOf(reviver), context, 1) : value;
+  return reviver instanceof Fn ? revive(recordOf({ "": value }, context), "", reviver, context, 1) : value;
 }
 
 type Format = {
   /** Returns what to write for a value. */
-  readonly replace: (key: string, value: Value) => Eventual<Value>;
+  readonly replace: (key: string, value: Value, holder: Value) => Eventual<Value>;
   /** If set, only these fields are written. */
   readonly fields?: readonly string[] | undefined;
   readonly indent?: string;
@@ -95,15 +102,20 @@ function write(root: Value, { replace, fields, indent = "" }: Format, context: C
     const done = iterate(keys ?? { length: (value as Value[]).length }, (index) => {
       const key = keys?.[index] ?? String(index);
       context.meter.read(SIZE.field);
-      return after(replace(key, Object.hasOwn(value, key) ? (value as ValueRecord)[key] : undefined), (member) => {
-        if (keys && isOmitted(member)) return undefined;
-        add(`${written++ > 0 ? "," : ""}${lineAt(depth + 1)}${keys ? `${JSON.stringify(key)}:${indent && " "}` : ""}`);
-        return after(writeValue(member, depth + 1), () => undefined);
-      });
+      return after(
+        replace(key, Object.hasOwn(value, key) ? (value as ValueRecord)[key] : undefined, value),
+        (member) => {
+          if (keys && isOmitted(member)) return undefined;
+          add(
+            `${written++ > 0 ? "," : ""}${lineAt(depth + 1)}${keys ? `${JSON.stringify(key)}:${indent && " "}` : ""}`,
+          );
+          return after(writeValue(member, depth + 1), () => undefined);
+        },
+      );
     });
     return after(done, () => add(`${written > 0 ? lineAt(depth) : ""}${keys ? "}" : "]"}`));
   };
-  return after(replace("", root), (value) =>
+  return after(replace("", root, own({ "": root }, context)), (value) =>
     isOmitted(value) ? undefined : after(writeValue(value, 0), () => parts.join("")),
   );
 }
@@ -111,11 +123,13 @@ function write(root: Value, { replace, fields, indent = "" }: Format, context: C
 function stringify([root, replacer, space]: Value[], context: Context): Eventual<Value> {
   const toJson = (key: string, value: Value): Eventual<Value> => {
     if (value instanceof DateValue) return new Date(value.time).toJSON();
-    return isRecord(value) && value["toJSON"] instanceof Fn ? callbackOf(value["toJSON"])([key], context) : value;
+    const method = isRecord(value) ? fieldOrMethod(value, "toJSON") : undefined;
+    return method instanceof Fn ? callbackOf(method, "toJSON", value)([key], context) : value;
   };
   const replace =
     replacer instanceof Fn
-      ? (key: string, value: Value) => after(toJson(key, value), (json) => callbackOf(replacer)([key, json], context))
+      ? (key: string, value: Value, holder: Value) =>
+          after(toJson(key, value), (json) => callbackOf(replacer, "the replacer", holder)([key, json], context))
       : toJson;
   let fields: string[] | undefined;
   if (Array.isArray(replacer)) {

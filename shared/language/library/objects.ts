@@ -116,8 +116,8 @@ function arrayOfLength(length: number, context: Context): Value[] {
 const newArray: Native = (args, context) =>
   args.length === 1 && typeof args[0] === "number" ? arrayOfLength(args[0], context) : created([...args], context);
 
-function from([source, callback]: Value[], context: Context): Eventual<Value> {
-  const map = callback === undefined ? undefined : callbackOf(callback);
+function from([source, callback, thisArg]: Value[], context: Context): Eventual<Value> {
+  const map = callback === undefined ? undefined : callbackOf(callback, "the callback", thisArg);
   const result = created<Value[]>([], context);
   const add = (item: Value, index: number): Eventual<undefined> =>
     after(map ? map([item, index], context) : item, (mapped) => appendAll(result, [mapped], context));

@@ -13,6 +13,7 @@ import {
   created,
   fault,
   isPrimitive,
+  own,
   toNumber,
   toText,
 } from "../runtime/values.ts";
@@ -66,7 +67,7 @@ export const SORTING_METHODS: Methods<Value[]> = {
     });
   },
   toSorted: (self, [comparator], context) =>
-    after(sorted([...self], comparator, context), (items) => created(items, context)),
+    after(sorted(created([...self], context), comparator, context), (items) => own(items, context)),
 };
 
 /** Places a value in the total order: first by rank, then by the key within that rank. */

@@ -13,7 +13,9 @@ import {
   created,
   errorTypeOf,
   fault,
+  fieldOrMethod,
   hasOwnConversion,
+  isPrimitive,
   isRecord,
   joinTexts,
   primitive,
@@ -213,7 +215,14 @@ export const EXTENDED_STRING_METHODS: Methods<string> = {
 };
 
 /** Like `String(value)`. Unlike an implicit conversion, it also gives text such as "[object Object]". */
-export function toExplicitText(value: Value, context: Context): string {
+export function toExplicitText(value: Value, context: Context): Eventual<string> {
+  const method = isRecord(value) ? fieldOrMethod(value, "toString") : undefined;
+  if (method instanceof Fn) {
+    return after(callbackOf(method, "toString", value)([], context), (text) => {
+      if (isPrimitive(text)) return String(text);
+      throw fault("L4018", "toString must return a string");
+    });
+  }
   if (value instanceof Instance && !value.toPrimitive && value.kind !== "Iterator") return `[object ${value.kind}]`;
   const isPlain = isRecord(value) && !errorTypeOf(value) && !hasOwnConversion(value);
   return isPlain ? "[object Object]" : toText(value, context);

@@ -15,6 +15,7 @@ import {
   describe,
   errorTypeOf,
   fault,
+  fieldOrMethod,
   isExtended,
   isOwned,
   isPrimitive,
@@ -103,6 +104,9 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context, f
   context.meter.spend(1);
   context.meter.allocate(SIZE.object);
   if (value instanceof Instance) return instanceAsJson(value, path.join("."));
+  if (!Array.isArray(value) && !Object.hasOwn(value, "toJSON") && fieldOrMethod(value, "toJSON")) {
+    throw fault("L3041", `${path.join(".")} has a toJSON method; call it, and pass its result`);
+  }
   const copy = Array.isArray(value) ? Array.from(value, copyMember) : mapFields(withErrorFields(value), copyMember);
   if (!isExtended(context) && isOwned(value, context)) Object.freeze(value);
   finish(copy);

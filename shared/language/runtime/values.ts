@@ -52,6 +52,8 @@ export type Traits = {
   readonly members?: ValueRecord;
   /** For a function of the program: how many parameters come before the first that is optional. */
   readonly length?: number;
+  /** For a function of the program that uses `this`: calls it with that value. */
+  readonly callOn?: (self: Value, args: Value[], context: Context) => Eventual<Value>;
   /** A call that the program writes may not pass more. A callback may still get an index and an array. */
   readonly maxArguments?: number;
   /** Replaces `call` where the function is a callback, so that it does not take an index for an option. */
@@ -104,6 +106,16 @@ export function markAsError<T extends ValueRecord>(record: T, type: string): T {
   errorTypes.set(record, type);
   return record;
 }
+
+const inheritedMethods = new WeakMap<object, (name: string) => Value>();
+
+/** Lets the library find the methods of a class's instance, such as `toJSON`. */
+export const inherit = (instance: ValueRecord, find: (name: string) => Value): void =>
+  void inheritedMethods.set(instance, find);
+
+/** Returns a record's own field, or else the method of its class. */
+export const fieldOrMethod = (record: ValueRecord, name: string): Value =>
+  Object.hasOwn(record, name) ? record[name] : inheritedMethods.get(record)?.(name);
 
 /** Carries a value that the program can catch. */
 export class ProgramError extends Error {
@@ -183,9 +195,9 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
   throw fault("L4018", `cannot convert ${describe(value)} to a string or number`);
 }
 
-/** JavaScript would call these fields to convert the record. */
+/** JavaScript would call these methods to convert the record. */
 export const hasOwnConversion = (record: ValueRecord): boolean =>
-  Object.hasOwn(record, "toString") || Object.hasOwn(record, "valueOf");
+  Object.hasOwn(record, "toString") || ["toString", "valueOf"].some((name) => fieldOrMethod(record, name));
 
 /** Like `items.join(separator)`. */
 export function joinTexts(items: readonly Value[], separator: string, context: Context, depth = 0): string {
@@ -215,9 +227,9 @@ export function callable(value: Value, name: string): Fn {
 }
 
 /** Returns the code to run when the library calls a function with arguments that the program did not write. */
-export function callbackOf(value: Value, name = "the callback"): Native {
-  const { call, traits } = callable(value, name);
-  return traits?.asCallback ?? call;
+export function callbackOf(value: Value, name = "the callback", self?: Value): Native {
+  const { call, traits: { callOn, asCallback = call } = {} } = callable(value, name);
+  return callOn ? (args, context) => callOn(self, args, context) : asCallback;
 }
 
 /** Returns an array itself, a string's code points, or up to `count` elements of another iterable value. */
