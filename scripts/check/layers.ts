@@ -38,7 +38,13 @@ const MODULES: readonly Module[] = [
     // The package list keeps the workflow language free of I/O.
     path: "shared/language",
     layer: 1,
-    packages: { acorn: "*", zod: "*", "node:crypto": ["hash"] },
+    packages: {
+      acorn: "*",
+      "@sveltejs/acorn-typescript": "*",
+      "node:path": ["posix"],
+      zod: "*",
+      "node:crypto": ["hash"],
+    },
   },
   { path: "shared/files", layer: 1 },
   { path: "shared/http", layer: 1 },

@@ -1,11 +1,17 @@
 /** Turns problems in a workflow into diagnostics with a position, a code frame (source excerpt) and a fix. */
+import { posix } from "node:path";
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
 import { CODES, type Code } from "./codes.ts";
 import { LIMITS } from "./limits.ts";
 import type { Diagnostic } from "./types.ts";
 
 /** The line counts from 1 and the column from 0, as in Acorn. */
-export type Position = { readonly line: number; readonly column: number };
+export type Position = {
+  readonly line: number;
+  readonly column: number;
+  /** Set in an imported file. Its path is relative to the directory of the program's main file. */
+  readonly imported?: SourceFile | undefined;
+};
 export type SourceFile = { readonly file: string; readonly source: string };
 
 /** `message` and `fix` default to the code's entry in `CODES`. */
@@ -15,6 +21,8 @@ export type Problem = {
   readonly fix?: string | undefined;
   readonly at?: Position | undefined;
   readonly step?: string | undefined;
+  readonly callee?: string | undefined;
+  readonly severity?: Diagnostic["severity"];
 };
 
 const FRAME_WIDTH = 120;
@@ -23,24 +31,34 @@ export function truncate(text: string, length: number = LIMITS.messageLength): s
   return (text.length > length ? `${text.slice(0, length)}...` : text).toWellFormed();
 }
 
-export function diagnose({ file, source }: SourceFile, { code, message, fix, at, step }: Problem): Diagnostic {
+export function diagnose(main: SourceFile, { code, message, fix, at, step, callee, severity }: Problem): Diagnostic {
+  const [title, defaultFix] = CODES[code];
+  const cause = truncate(message ?? title);
+  const titles = { title, cause };
+  const file = at?.imported ? posix.join(posix.dirname(main.file), at.imported.file) : main.file;
+  const where = at && { file, line: at.line, column: at.column + 1, frame: codeFrame(main.source, at) };
   return {
     code,
-    // The only warning: branches given as an array, and so identified by position.
-    severity: code === "L3023" ? "warning" : "error",
-    message: truncate(message ?? CODES[code][0]),
-    fix: fix ?? CODES[code][1],
+    severity: severity ?? "error",
+    message: cause,
+    fix: fix ?? defaultFix,
     file,
-    ...(at && { line: at.line, column: at.column + 1, frame: codeFrame(source, at) }),
+    ...where,
     ...(step !== undefined && { step }),
+    // The standard language's names for the same facts.
+    ...titles,
+    ...(where && { where }),
+    ...(callee !== undefined && { callee }),
   };
 }
 
-function codeFrame(source: string, { line, column }: Position): string {
-  const text = source.split(/\r\n|[\n\r\u2028\u2029]/, line)[line - 1] ?? "";
+function codeFrame(source: string, { line, column, imported }: Position): string {
+  const text = (imported?.source ?? source).split(/\r\n|[\n\r\u2028\u2029]/, line)[line - 1] ?? "";
   const from = column < FRAME_WIDTH ? 0 : column - FRAME_WIDTH / 2;
   const shown = truncate(text.slice(from), FRAME_WIDTH).replace(/\p{Cc}/gu, " ");
-  return `${line} | ${shown}\n${" ".repeat(String(line).length)} | ${" ".repeat(column - from)}^`;
+  // A failed run's error has a line and a frame but no file, so the frame names an imported file.
+  const label = imported ? `${truncate(imported.file, FRAME_WIDTH)}:${line}` : String(line);
+  return `${label} | ${shown}\n${" ".repeat(label.length)} | ${" ".repeat(column - from)}^`;
 }
 
 function headline({ file, line, column, severity, code, message }: Diagnostic): string {

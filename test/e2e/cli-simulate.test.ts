@@ -24,7 +24,7 @@ const codeBlocks = (language: string): string[] =>
 
 test("check reports each file, and fails if any has errors", async () => {
   const bad = join(folder, "bad.js");
-  writeFileSync(bad, "\uFEFFvar a;\r\nsleep('1s');\r\n");
+  writeFileSync(bad, "\uFEFFlog(b);\r\nsleep('1s');\r\nlog(1);");
   const { code, out } = await run("check", bad, ...globSync(example("*.js")));
   expect(code).toBe(1);
   expect(out).toContain(`${bad}:2:1: error L2013`);

@@ -1,20 +1,28 @@
 /** `cotal run check`: validates workflow files without running them. */
 import type { Command } from "commander";
 import { Exit } from "../../exit.ts";
-import { oneLine } from "../../output/text.ts";
+import { oneLine, plural } from "../../output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { loadProgram } from "./program-file.ts";
+import { languageOption, loadProgram } from "./program-file.ts";
 
 export function registerCheck(run: Command): void {
-  handle(run.command("check <files...>").description("Find errors in workflow files. Needs no space."), checkFiles);
+  const command = run.command("check <files...>").description("Find errors in workflow files. Needs no space.");
+  handle(command.addOption(languageOption()), checkFiles);
 }
 
-async function checkFiles({ out }: Invocation<object>, ...files: string[]): Promise<Exit> {
+async function checkFiles({ options, out }: Invocation<{ language?: string }>, ...files: string[]): Promise<Exit> {
   let exit: Exit = Exit.Done;
   for (const file of files) {
-    const program = loadProgram(file, out);
-    if (program === undefined) exit = Exit.Refused;
-    else out.item({ kind: "checked", file, valid: true, errors: 0, hash: program.hash }, `${oneLine(file)} is valid.`);
+    const program = loadProgram(file, out, options.language);
+    if (program === undefined) {
+      exit = Exit.Refused;
+      continue;
+    }
+    const warnings = program.warnings.length;
+    out.item(
+      { kind: "checked", file, valid: true, errors: 0, warnings, hash: program.hash },
+      `${oneLine(file)} ${warnings > 0 ? `can start, but has ${plural(warnings, "warning")}` : "is valid"}.`,
+    );
   }
   return exit;
 }

@@ -1,20 +1,28 @@
 /** Reads a workflow file and prints its errors and warnings. */
-import { readTextFile } from "../../../shared/files/text.ts";
+import { Option } from "commander";
+import { readWorkflow } from "../../../shared/client/runs/read-workflow.ts";
 import { type Diagnostic, type Program, check, compile, formatDiagnostic } from "../../../shared/language/index.ts";
+import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/language/pins.ts";
 import type { Output } from "../../output/output.ts";
 import { oneLine, plural } from "../../output/text.ts";
+
+export const languageOption = (): Option =>
+  new Option(
+    "--language <version>",
+    `the workflow language: ${LANGUAGE_VERSION} (default) accepts ordinary JavaScript, and ${STANDARD_LANGUAGE} is the standard`,
+  ).choices([LANGUAGE_VERSION, STANDARD_LANGUAGE]);
 
 export function printDiagnostic(diagnostic: Diagnostic, out: Output): void {
   out.item({ kind: "diagnostic", ...diagnostic }, ...formatDiagnostic(diagnostic).split("\n").map(oneLine), "");
 }
 
-/** Returns undefined if the program has errors. */
-export function loadProgram(file: string, out: Output): Program | undefined {
-  const source = readTextFile(file);
-  const diagnostics = check(source, file);
+/** Returns undefined if the program has errors. Its source includes the files that it imports. */
+export function loadProgram(file: string, out: Output, language?: string): Program | undefined {
+  const { source } = readWorkflow(file);
+  const diagnostics = check(source, file, language);
   for (const diagnostic of diagnostics) printDiagnostic(diagnostic, out);
   const errors = diagnostics.filter(({ severity }) => severity === "error").length;
-  if (errors === 0) return compile(source, file);
+  if (errors === 0) return compile(source, file, language);
   out.item({ kind: "checked", file, valid: false, errors }, `${oneLine(file)} has ${plural(errors, "error")}.`);
   return undefined;
 }

@@ -7,6 +7,7 @@
  * console.log((await runs.result(runId)).output);
  * ```
  */
+export { readWorkflow } from "./read-workflow.ts";
 export { runsOf } from "./runs.ts";
 export type { FollowOptions, RunEvent, Runs } from "./types.ts";
 export type {

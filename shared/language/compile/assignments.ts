@@ -1,9 +1,19 @@
 /** Compiles assignments and destructuring, in JavaScript's order: first the target, then the value, then the write. */
 import type * as ast from "acorn";
-import { getMember, setMember } from "../library/members.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
-import { type Value, copyFields, created, elementsOf, fault, isNullish, toNumber } from "../runtime/values.ts";
+import {
+  type Value,
+  copyFields,
+  created,
+  describe,
+  elementsOf,
+  fault,
+  isNullish,
+  toNumber,
+  toText,
+} from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
+import { readMember, writeMember } from "./classes.ts";
 import { BINARY, EVALUATES_RIGHT_OPERAND, operatorFrom } from "./operators.ts";
 import { type Closure, type Env, type Scope, type Variable, chain, chainBoth, variable } from "./scope.ts";
 
@@ -28,10 +38,10 @@ function compileReference(node: Node, scope: Scope): Closure<Pick<Variable, "rea
     scope.compiler.expression(node.object, scope),
     compileKey(node, scope),
     (self, key, { context }) => ({
-      read: () => getMember(self, key, context),
+      read: () => readMember(self, key, context),
       write: (value: Value): undefined => {
         context.at = at;
-        setMember(self, key, value, context);
+        writeMember(self, key, value, context);
       },
     }),
   );
@@ -75,7 +85,7 @@ export function compileElements(
   );
   const restIndex = elements.findIndex((node) => node?.type === "RestElement");
   return (value, env) => {
-    const items = elementsOf(value, env.context);
+    const items = elementsOf(value, env.context, restIndex < 0 ? elements.length : Infinity);
     return iterate<never>(binders, (index) =>
       binders[index]?.(() => (index === restIndex ? created(items.slice(index), env.context) : items[index]), env),
     );
@@ -87,20 +97,32 @@ function compileFields(
   scope: Scope,
   mode: Mode,
 ): (value: Value, env: Env) => Eventual<undefined> {
-  const keys = properties.filter((node) => node.type === "Property").map((node) => keyName(node) ?? "");
-  const named = new Set(keys);
-  const binders = properties.map((node) =>
-    compilePattern(node.type === "Property" ? node.value : node.argument, scope, mode),
-  );
-  const read = (value: Value, index: number, { context }: Env): Value => {
-    if (index < keys.length) return getMember(value, keys[index], context);
-    const rest = created({}, context);
-    copyFields(rest, value, context, named);
-    return rest;
-  };
+  const fields = properties.map((node) => ({
+    name: node.type === "Property" ? keyName(node) : undefined,
+    computed:
+      node.type === "Property" && keyName(node) === undefined ? scope.compiler.expression(node.key, scope) : undefined,
+    bind: compilePattern(node.type === "Property" ? node.value : node.argument, scope, mode),
+  }));
+  const fixed = new Set(fields.flatMap(({ name }) => name ?? []));
+  const hasComputed = fields.some(({ computed }) => computed);
   return (value, env) => {
     if (isNullish(value)) throw fault("L4010", `cannot destructure ${value}`);
-    return iterate<never>(binders, (index) => binders[index]?.(() => read(value, index, env), env));
+    const { context } = env;
+    const named = hasComputed ? new Set(fixed) : fixed;
+    const rest = (): Value => {
+      const record = created({}, context);
+      copyFields(record, value, context, named);
+      return record;
+    };
+    return iterate<never>(fields, (index) => {
+      const { name, computed, bind } = fields[index] as (typeof fields)[number];
+      if (computed === undefined) return bind(name === undefined ? rest : () => readMember(value, name, context), env);
+      return after(computed(env), (key) => {
+        const text = toText(key, context);
+        named.add(text);
+        return bind(() => readMember(value, text, context), env);
+      });
+    });
   };
 }
 
@@ -128,7 +150,10 @@ export function compileAssignment(node: ast.AssignmentExpression, scope: Scope):
 export function compileUpdate({ argument, operator, prefix }: ast.UpdateExpression, scope: Scope): Closure {
   const change = operator === "++" ? 1 : -1;
   return chain(compileReference(argument, scope), ({ read, write }, env) => {
-    const before = toNumber(read(env), env.context);
+    const current = read(env);
+    if (env.context.standard && typeof current !== "number")
+      throw fault("L4018", `cannot use ${operator} on ${describe(current)}`);
+    const before = toNumber(current, env.context);
     write(before + change, env);
     return prefix ? before + change : before;
   });

@@ -5,14 +5,19 @@
 import type * as ast from "acorn";
 import { truncate } from "../diagnostics.ts";
 import { join } from "../library/arrays.ts";
-import { getMember, methodOf } from "../library/members.ts";
+import { deleteMember, setMember } from "../library/members.ts";
+import { createRegExp } from "../library/regexps.ts";
+import { catchable } from "../runtime/catching.ts";
 import { after, iterate } from "../runtime/eventual.ts";
+import { concatenate, construct, invoke, toOperand } from "../runtime/operators.ts";
 import {
   type Context,
+  Fn,
+  type Primitive,
+  type ProgramError,
   type Value,
   type ValueRecord,
   appendAll,
-  callable,
   copyFields,
   created,
   elementsOf,
@@ -22,8 +27,22 @@ import {
 } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
 import { compileAssignment, compileKey, compileUpdate } from "./assignments.ts";
+import { compileClass, compileSuper, compileThis, readMember, readMethod } from "./classes.ts";
 import { BINARY, EVALUATES_RIGHT_OPERAND, UNARY, operatorFrom } from "./operators.ts";
-import { type Closure, type Scope, chain, chainBoth, variable } from "./scope.ts";
+import { type Closure, type Scope, chain, chainBoth, isDeclared, sourceOf, variable } from "./scope.ts";
+
+/**
+ * The failure of a call that is returned from inside `try` without `await`. It travels as the returned value, past that
+ * `try`, and is thrown when the function returns.
+ */
+export class Rejection extends Fn {
+  readonly error: ProgramError;
+
+  constructor(error: ProgramError) {
+    super(() => undefined);
+    this.error = error;
+  }
+}
 
 /** Passed along the rest of an optional chain after `?.` has met null or undefined. */
 const SKIPPED: Value = Object.freeze({});
@@ -33,15 +52,30 @@ const constant =
   () =>
     value;
 
+const compileRegExp =
+  ({ pattern, flags }: NonNullable<ast.Literal["regex"]>): Closure =>
+  (env) =>
+    createRegExp(pattern, flags, env.context);
+
 export function compileExpression(node: Node, scope: Scope): Closure {
   const { compiler } = scope;
   // A statement's metered cost depends on its number of nodes.
   compiler.nodes += 1;
   switch (node.type) {
     case "Literal":
-      return constant(node.value as Value);
+      return node.regex ? compileRegExp(node.regex) : constant(node.value as Value);
     case "Identifier":
-      return compiler.builtins.has(node.name) ? constant(compiler.builtins.get(node.name)) : variable(node, scope).read;
+      return isDeclared(node.name, scope) ? variable(node, scope).read : constant(compiler.builtins.get(node.name));
+    // As the target of an assignment, `super.name` means `this.name`.
+    case "Super":
+    case "ThisExpression":
+      return compileThis(node, scope);
+    case "ClassExpression":
+      return compileClass(node, scope);
+    case "NewExpression":
+      return compileNew(node, scope);
+    case "SequenceExpression":
+      return chain(compileList(node.expressions, scope), (values) => values.at(-1));
     case "TemplateLiteral":
       return compileTemplate(node, scope);
     case "ArrayExpression":
@@ -49,7 +83,7 @@ export function compileExpression(node: Node, scope: Scope): Closure {
     case "ObjectExpression":
       return compileRecord(node, scope);
     case "MemberExpression":
-      return compileMember(node, scope, getMember);
+      return compileMember(node, scope, readMember);
     case "CallExpression":
       return compileCall(node, scope);
     case "ChainExpression":
@@ -73,6 +107,7 @@ function compileOperation(node: Node, scope: Scope): Closure {
   const at = positionOf(node);
   switch (node.type) {
     case "UnaryExpression": {
+      if (node.operator === "delete") return compileDelete(node.argument, scope);
       const operate = operatorFrom(UNARY, node.operator);
       return chain(compile(node.argument), (value, { context }) => {
         context.at = at;
@@ -135,34 +170,55 @@ function compileList(nodes: readonly Node[], scope: Scope): Closure<Value[]> {
 }
 
 function compileRecord({ properties }: ast.ObjectExpression, scope: Scope): Closure {
-  const keys = properties.map((node) => (node.type === "Property" ? keyName(node) : undefined));
-  const nodes = properties.map((node) => (node.type === "Property" ? node.value : node));
-  return compileContainer<ValueRecord>(
-    nodes,
-    scope,
-    (context) => created({}, context),
-    (record, value, index, context) => {
-      const key = keys[index];
-      return key === undefined ? copyFields(record, value, context) : setField(record, key, value, context);
+  // A computed key is an operand of its own, just before its value.
+  const operands = properties.flatMap(
+    (node): { node: Node; role: "spread" | "key" | "value"; name?: string | undefined }[] => {
+      if (node.type !== "Property") return [{ node, role: "spread" }];
+      const value = { node: node.value, role: "value", name: keyName(node) } as const;
+      return value.name === undefined ? [{ node: node.key, role: "key" }, value] : [value];
     },
   );
+  const build = compileContainer<{ record: ValueRecord; key?: Value }>(
+    operands.map(({ node }) => node),
+    scope,
+    (context) => ({ record: created({}, context) }),
+    (state, value, index, context) => {
+      const { role, name } = operands[index] as (typeof operands)[number];
+      if (role === "spread") copyFields(state.record, value, context);
+      else if (role === "key") state.key = value;
+      else if (name === undefined) setMember(state.record, state.key, value, context);
+      else setField(state.record, name, value, context);
+    },
+  );
+  return chain(build, ({ record }) => record);
 }
 
 function compileTemplate({ quasis, expressions }: ast.TemplateLiteral, scope: Scope): Closure {
   const texts = quasis.map(({ value }) => value.cooked);
-  const parts = compileContainer<Value[]>(
+  const parts = compileContainer<Primitive[]>(
     expressions,
     scope,
     () => [texts[0]],
-    (list, value, index, context) => list.push(toText(value, context), texts[index + 1]),
+    (list, value, index, context) =>
+      list.push(context.legacy ? toText(value, context) : toOperand(value, context), texts[index + 1]),
   );
-  return chain(parts, (list, env) => join(list, [""], env.context));
+  // `join` charges what earlier releases did.
+  return chain(parts, (list, { context }) => (context.legacy ? join(list, [""], context) : concatenate(list, context)));
+}
+
+function compileDelete(node: Node, scope: Scope): Closure {
+  const target = node.type === "ChainExpression" ? node.expression : node;
+  return chain(
+    target.type === "MemberExpression" ? compileMember(target, scope, deleteMember) : compileExpression(node, scope),
+    () => true,
+  );
 }
 
 const endChain = (links: Closure): Closure => chain(links, (value) => (value === SKIPPED ? undefined : value));
 
-function compileMember(node: ast.MemberExpression, scope: Scope, read: typeof getMember): Closure {
+function compileMember(node: ast.MemberExpression, scope: Scope, read: typeof readMember): Closure {
   const key = compileKey(node, scope);
+  if (node.object.type === "Super") return compileSuper(node, scope, key);
   const at = positionOf(node.property);
   const { optional } = node;
   return chain(compileExpression(node.object, scope), (self, env) => {
@@ -176,20 +232,42 @@ function compileMember(node: ast.MemberExpression, scope: Scope, read: typeof ge
 
 function compileCallee(node: Node, scope: Scope): Closure {
   if (node.type === "ChainExpression") return endChain(compileCallee(node.expression, scope));
-  if (node.type !== "MemberExpression") return compileExpression(node, scope);
-  return compileMember(node, scope, (self, key, context) => methodOf(self, key) ?? getMember(self, key, context));
+  if (node.type === "Super") return compileSuper(node, scope);
+  return node.type === "MemberExpression" ? compileMember(node, scope, readMethod) : compileExpression(node, scope);
 }
+
+const calleeName = (node: Node, scope: Scope): string => `\`${truncate(sourceOf(node, scope), 60)}\``;
 
 function compileCall(node: ast.CallExpression, scope: Scope): Closure {
   const { callee, optional } = node;
   const args = compileList(node.arguments, scope);
   const at = positionOf(node);
-  const name = `\`${truncate(scope.compiler.source.slice(callee.start, callee.end), 60)}\``;
+  const name = calleeName(callee, scope);
+  const failsLater = scope.compiler.returnedInTry.has(node);
   return chain(compileCallee(callee, scope), (target, env) => {
     if (target === SKIPPED || (optional && isNullish(target))) return SKIPPED;
     return after(args(env), (values) => {
-      env.context.at = at;
-      return callable(target, name).call(values, env.context);
+      const { context } = env;
+      context.at = at;
+      if (!failsLater) return invoke(target, name, values, context);
+      return catchable(
+        () => invoke(target, name, values, context),
+        (error) => new Rejection(error),
+        context,
+      );
     });
   });
+}
+
+function compileNew(node: ast.NewExpression, scope: Scope): Closure {
+  const name = calleeName(node.callee, scope);
+  const at = positionOf(node);
+  return chainBoth(
+    compileExpression(node.callee, scope),
+    compileList(node.arguments, scope),
+    (target, args, { context }) => {
+      context.at = at;
+      return construct(target, name, args, context);
+    },
+  );
 }

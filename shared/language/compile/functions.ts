@@ -6,7 +6,7 @@ import { Halt } from "../runtime/meter.ts";
 import { type Context, Fn, type Value } from "../runtime/values.ts";
 import type { FunctionNode } from "../syntax/tree.ts";
 import { compileElements } from "./assignments.ts";
-import { compileExpression } from "./expressions.ts";
+import { Rejection, compileExpression } from "./expressions.ts";
 import {
   type Closure,
   type Compiler,
@@ -17,6 +17,7 @@ import {
   childScope,
   createEnv,
   metered,
+  sourceOf,
 } from "./scope.ts";
 import { compileBlock } from "./statements.ts";
 
@@ -28,9 +29,11 @@ const CALLS_PER_STACK = 16;
 
 export type Main = (cotal: Value, context: Context) => Eventual<unknown>;
 
-/** Compiles a tree that has passed validation. */
-export function compileMain(tree: ast.Program, source: string, builtins: ReadonlyMap<string, Value>): Main {
-  const compiler: Compiler = { source, builtins, expression: compileExpression, function: compileFunction, nodes: 0 };
+/** A program that has passed validation. */
+export type Validated = Pick<Compiler, "source" | "builtins" | "returnedInTry"> & { readonly tree: ast.Program };
+
+export function compileMain({ tree, ...validated }: Validated): Main {
+  const compiler: Compiler = { ...validated, expression: compileExpression, function: compileFunction, nodes: 0 };
   const body = compileBlock(tree, { compiler, names: ["cotal"], slots: new Map([["cotal", 0]]) });
   return (cotal, context) => body({ slots: [cotal], parent: undefined, context });
 }
@@ -38,7 +41,11 @@ export function compileMain(tree: ast.Program, source: string, builtins: Readonl
 function compileBody({ body }: FunctionNode, scope: Scope): Closure {
   if (body.type !== "BlockStatement") return compileExpression(body, scope);
   // A block yields an object if it ended with `return`.
-  return chain(compileBlock(body, scope), (jump) => (typeof jump === "object" ? jump.returned : undefined));
+  return chain(compileBlock(body, scope), (jump) => {
+    const result = typeof jump === "object" ? jump.returned : undefined;
+    if (result instanceof Rejection) throw result.error;
+    return result;
+  });
 }
 
 function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value {
@@ -49,17 +56,21 @@ function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value 
     return (env, args) => after(bind(args, env), () => body(env));
   });
   const bindsOwnName = node.type === "FunctionExpression" && Boolean(node.id);
-  const source = outer.compiler.source.slice(node.start, node.end);
+  const source = sourceOf(node, outer);
+  const thisSlot = scope.slots.get("this");
+  const firstOptional = node.params.findIndex(({ type }) => type === "AssignmentPattern" || type === "RestElement");
+  const plainTraits = { length: firstOptional < 0 ? node.params.length : firstOptional };
   const bytes = capturedBytes(outer);
   return (parent) => {
     parent.context.meter.allocate(bytes);
-    const self: Fn = new Fn((args, context) => {
+    const callOn = (receiver: Value, args: Value[], context: Context): Eventual<Value> => {
       const { at, calls } = context;
       if (calls >= LIMITS.callDepth) throw new Halt("L4101", `more than ${LIMITS.callDepth} calls are nested`);
       context.calls = calls + 1;
       const env = createEnv(scope, parent, context);
       // `declarationsOf` lists a function expression's own name first.
       if (bindsOwnName) env.slots[0] = self;
+      if (thisSlot !== undefined) env.slots[thisSlot] = receiver;
       const result =
         context.calls % CALLS_PER_STACK === 0 ? Promise.resolve().then(() => invoke(env, args)) : invoke(env, args);
       return after(result, (value) => {
@@ -68,7 +79,9 @@ function compileFunction(node: FunctionNode, outer: Scope): (env: Env) => Value 
         context.at = at;
         return value;
       });
-    }, source);
+    };
+    const traits = thisSlot === undefined ? plainTraits : { ...plainTraits, callOn };
+    const self: Fn = new Fn((args, context) => callOn(undefined, args, context), source, traits);
     return self;
   };
 }

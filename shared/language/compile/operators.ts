@@ -1,5 +1,7 @@
-/** Operators. They behave as in JavaScript, except that converting an array, record or function throws L4018. */
-import { type Context, Fn, type Value, equals, isNullish, primitive, toNumber, toText } from "../runtime/values.ts";
+/** Operators. They behave as in JavaScript, except that converting a record or function throws L4018. */
+import { add, instanceOf, looseEquals } from "../runtime/operators.ts";
+import { type Context, Fn, type Value, equals, isNullish, primitive, toNumber } from "../runtime/values.ts";
+import { containsMember } from "./classes.ts";
 
 type Unary = (value: Value, context: Context) => Value;
 type Binary = (left: Value, right: Value, context: Context) => Value;
@@ -9,24 +11,22 @@ function onPrimitives(operation: (left: number, right: number) => Value): Binary
   return (left, right, context) => operation(primitive(left, context) as number, primitive(right, context) as number);
 }
 
-function add(left: Value, right: Value, context: Context): Value {
-  if (typeof left !== "string" && typeof right !== "string") return toNumber(left, context) + toNumber(right, context);
-  const text = toText(left, context) + toText(right, context);
-  context.meter.allocateString(text.length);
-  return text;
-}
-
 export const UNARY: Readonly<Record<string, Unary>> = {
   "!": (value) => !value,
   "-": (value, context) => -toNumber(value, context),
   "+": toNumber,
   "~": (value, context) => ~toNumber(value, context),
+  void: () => undefined,
   typeof: (value) => (value instanceof Fn ? "function" : typeof value),
 };
 
 export const BINARY: Readonly<Record<string, Binary>> = {
   "===": equals,
   "!==": (left, right, context) => !equals(left, right, context),
+  "==": looseEquals,
+  "!=": (left, right, context) => !looseEquals(left, right, context),
+  in: containsMember,
+  instanceof: instanceOf,
   "+": add,
   "<": onPrimitives((a, b) => a < b),
   "<=": onPrimitives((a, b) => a <= b),

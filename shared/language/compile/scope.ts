@@ -3,7 +3,7 @@ import type * as ast from "acorn";
 import type { Eventual } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
 import { type Context, type Value, fault } from "../runtime/values.ts";
-import { type FunctionNode, type Node, declarationsOf, positionOf } from "../syntax/tree.ts";
+import { type FunctionNode, type Node, declarationsOf, positionOf, writtenName } from "../syntax/tree.ts";
 
 const UNINITIALISED = Symbol("uninitialised");
 
@@ -21,6 +21,8 @@ export type Closure<T = Value> = (env: Env) => Eventual<T>;
 export type Compiler = {
   readonly source: string;
   readonly builtins: ReadonlyMap<string, Value>;
+  /** The calls that are returned from inside `try` without `await`. */
+  readonly returnedInTry: ReadonlySet<Node>;
   readonly expression: (node: Node, scope: Scope) => Closure;
   readonly function: (node: FunctionNode, scope: Scope) => (env: Env) => Value;
   /** The number of nodes compiled so far for the current statement. It determines the statement's cost (`metered`). */
@@ -33,6 +35,9 @@ export type Scope = {
   readonly slots: ReadonlyMap<string, number>;
   readonly parent?: Scope;
 };
+
+export const sourceOf = (node: Node, { compiler }: Scope): string =>
+  (positionOf(node).imported ?? compiler).source.slice(node.start, node.end);
 
 export function childScope(node: Node, parent: Scope): Scope {
   const names = declarationsOf(node).map(({ id }) => id.name);
@@ -63,6 +68,9 @@ export type Variable = {
   readonly initialise: (value: Value, env: Env) => undefined;
 };
 
+export const isDeclared = (name: string, { slots, parent }: Scope): boolean =>
+  slots.has(name) || (parent !== undefined && isDeclared(name, parent));
+
 export function variable(node: ast.Identifier, innermost: Scope): Variable {
   const { name } = node;
   let hops = 0;
@@ -74,15 +82,15 @@ export function variable(node: ast.Identifier, innermost: Scope): Variable {
     for (let hop = 0; hop < hops; hop += 1) declaring = declaring.parent as Env;
     if (declaring.slots[slot] !== UNINITIALISED) return declaring;
     env.context.at = positionOf(node);
-    throw fault("L2004", `\`${name}\` is used before its declaration`);
+    throw fault("L2004", `\`${writtenName(node)}\` is used before its declaration`);
   };
   return {
     read: (env) => declaringEnv(env).slots[slot] as Value,
     write: (value, env) => {
       const declaring = declaringEnv(env);
-      // `depth` counts the enclosing concurrent branches, not lexical scopes.
+      // `depth` tells concurrent branches apart, not lexical scopes.
       if (declaring.context.depth < env.context.depth) {
-        throw fault("L2032", `a branch cannot change \`${name}\`, which is declared outside it`);
+        throw fault("L2032", `a branch cannot change \`${writtenName(node)}\`, which is declared outside it`);
       }
       declaring.slots[slot] = value;
     },

@@ -1,9 +1,21 @@
 /** Compiles a workflow's statements to closures. */
 import type * as ast from "acorn";
-import { type Eventual, after, iterate, recover } from "../runtime/eventual.ts";
-import { ProgramError, type Value, elementsOf, equals, isRecord } from "../runtime/values.ts";
+import { keysOf } from "../library/members.ts";
+import { catchable } from "../runtime/catching.ts";
+import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import {
+  type Context,
+  type Cursor,
+  END,
+  ProgramError,
+  type Value,
+  cursorOf,
+  equals,
+  isRecord,
+} from "../runtime/values.ts";
 import { type Node, positionOf } from "../syntax/tree.ts";
 import { compilePattern, compileStore } from "./assignments.ts";
+import { compileClass } from "./classes.ts";
 import { compileExpression } from "./expressions.ts";
 import {
   type Closure,
@@ -17,17 +29,18 @@ import {
   withScope,
 } from "./scope.ts";
 
-type Jump = "break" | "continue" | { readonly returned: Value };
+type Jump = "break" | "continue" | `${"break" | "continue"} ${string}` | { readonly returned: Value };
 /** Returns undefined to continue with the next statement. */
 type Statement = Closure<Jump | undefined>;
 
 const FOREVER = { length: Infinity };
-/** What catching an exception costs in the run's computation budget. A simple statement costs 1. */
-const EXCEPTION_UNITS = 16;
 
 const nothing = (): undefined => undefined;
 const absorbBreak = (jump: Jump | undefined): Jump | undefined => (jump === "break" ? undefined : jump);
-const absorbContinue = (jump: Jump | undefined): Jump | undefined => (jump === "continue" ? undefined : jump);
+const absorbContinue =
+  (labels: readonly string[]) =>
+  (jump: Jump | undefined): Jump | undefined =>
+    jump === "continue" || labels.some((label) => jump === `continue ${label}`) ? undefined : jump;
 const optional = (node: Node | null | undefined, scope: Scope): Closure =>
   node ? compileExpression(node, scope) : nothing;
 
@@ -54,8 +67,18 @@ function hoistFunctions(nodes: readonly Node[], scope: Scope): Statement[] {
   );
 }
 
-function compileStatement(node: Node, scope: Scope): Statement {
+function compileStatement(node: Node, scope: Scope, labels: readonly string[] = []): Statement {
   switch (node.type) {
+    case "ClassDeclaration":
+      return chain(compileClass(node, scope, variable(node.id as ast.Identifier, scope).initialise), nothing);
+    case "LabeledStatement": {
+      const exit = `break ${node.label.name}`;
+      return chain(compileStatement(node.body, scope, [...labels, node.label.name]), (jump) =>
+        jump === exit ? undefined : jump,
+      );
+    }
+    case "ImportDeclaration":
+    case "DebuggerStatement":
     case "EmptyStatement":
     case "FunctionDeclaration":
       return nothing;
@@ -71,18 +94,22 @@ function compileStatement(node: Node, scope: Scope): Statement {
       return chain(compileExpression(node.test, scope), (test, env) => (test ? consequent(env) : alternate(env)));
     }
     case "WhileStatement":
+    case "DoWhileStatement":
     case "ForStatement":
-      return compileLoop(node, scope);
+      return compileLoop(node, scope, labels);
     case "ForOfStatement":
-      return compileForOf(node, scope);
+    case "ForInStatement":
+      return compileForEach(node, scope, labels);
     case "SwitchStatement":
       return compileSwitch(node, scope);
     case "TryStatement":
       return compileTry(node, scope);
     case "BreakStatement":
-      return () => "break";
-    case "ContinueStatement":
-      return () => "continue";
+    case "ContinueStatement": {
+      const kind = node.type === "BreakStatement" ? "break" : "continue";
+      const jump: Jump = node.label ? `${kind} ${node.label.name}` : kind;
+      return () => jump;
+    }
     case "ReturnStatement":
       return chain(optional(node.argument, scope), (returned) => ({ returned }));
     case "ThrowStatement":
@@ -95,15 +122,23 @@ function compileStatement(node: Node, scope: Scope): Statement {
   }
 }
 
-function compileLoop(node: ast.ForStatement | ast.WhileStatement, outer: Scope): Statement {
+function compileLoop(
+  node: ast.ForStatement | ast.WhileStatement | ast.DoWhileStatement,
+  outer: Scope,
+  labels: readonly string[],
+): Statement {
   const scope = childScope(node, outer);
   const { init, update } = node.type === "ForStatement" ? node : { init: null, update: null };
   const start = init ? compileStatement(init, scope) : nothing;
   const first = metered(node, scope, (): Statement => {
     // Charge each iteration for copying the loop variables (see `loop` below).
     scope.compiler.nodes += scope.names.length;
-    const body = chain(compileStatement(node.body, scope), absorbContinue);
-    return node.test ? chain(compileExpression(node.test, scope), (test, env) => (test ? body(env) : "break")) : body;
+    const body = chain(compileStatement(node.body, scope), absorbContinue(labels));
+    if (!node.test) return body;
+    const test = compileExpression(node.test, scope);
+    if (node.type === "DoWhileStatement")
+      return sequence([body, chain(test, (again) => (again ? undefined : "break"))]);
+    return chain(test, (again, env) => (again ? body(env) : "break"));
   });
   const later = update ? sequence([...compileAll([update], scope), first]) : first;
   const loop = chain(start, (_done, initial) => {
@@ -117,13 +152,28 @@ function compileLoop(node: ast.ForStatement | ast.WhileStatement, outer: Scope):
   return (env) => after(loop(createEnv(scope, env)), absorbBreak);
 }
 
-function compileForOf(node: ast.ForOfStatement, outer: Scope): Statement {
+/** As in JavaScript, `for...in` skips a field that is deleted before its turn. */
+function keyCursor(value: Value, context: Context): Cursor {
+  const keys = keysOf(value, context).values();
+  return () => {
+    for (let next = keys.next(); !next.done; next = keys.next()) {
+      if (!(isRecord(value) || Array.isArray(value)) || Object.hasOwn(value, next.value)) return next.value;
+    }
+    return END;
+  };
+}
+
+function compileForEach(
+  node: ast.ForOfStatement | ast.ForInStatement,
+  outer: Scope,
+  labels: readonly string[],
+): Statement {
   const scope = childScope(node, outer);
   const declared = node.left.type === "VariableDeclaration" ? node.left.declarations[0]?.id : undefined;
   const list = compileExpression(node.right, scope);
   const iteration = metered(node, scope, () => {
     const bind = compilePattern(declared ?? node.left, scope, declared ? "initialise" : "write");
-    const body = chain(compileStatement(node.body, scope), absorbContinue);
+    const body = chain(compileStatement(node.body, scope), absorbContinue(labels));
     return (env, item: Value) =>
       after(
         bind(() => item, env),
@@ -132,11 +182,12 @@ function compileForOf(node: ast.ForOfStatement, outer: Scope): Statement {
   });
   return (env) =>
     after(list(createEnv(scope, env)), (value) => {
-      const items = elementsOf(value, env.context);
-      return after(
-        iterate(items, (index) => iteration(createEnv(scope, env), items[index])),
-        absorbBreak,
-      );
+      const next = (node.type === "ForOfStatement" ? cursorOf : keyCursor)(value, env.context);
+      const jump = iterate<Jump>(FOREVER, () => {
+        const item = next(env.context);
+        return item === END ? "break" : iteration(createEnv(scope, env), item);
+      });
+      return after(jump, absorbBreak);
     });
 }
 
@@ -163,27 +214,13 @@ function compileSwitch(node: ast.SwitchStatement, outer: Scope): Statement {
   });
 }
 
-/** Runs `handle` if the body throws something that a program may catch. A `Halt` or a cancellation passes through. */
 function catching<T>(body: Closure<T>, handle: (error: ProgramError, env: Env) => Eventual<T>): Closure<T> {
-  return (env) => {
-    const { context } = env;
-    const { calls } = context;
-    return recover(
+  return (env) =>
+    catchable(
       () => body(env),
-      (thrown) => {
-        if (!(thrown instanceof ProgramError)) throw thrown;
-        thrown.at ??= context.at;
-        // Restore the call depth to what it was when the body began.
-        context.calls = calls;
-        context.meter.spend(EXCEPTION_UNITS);
-        // The engine's error messages are not charged to the run's memory when they are created. The program can now
-        // keep this one, so charge it here.
-        const message = isRecord(thrown.value) ? thrown.value["message"] : undefined;
-        if (typeof message === "string") context.meter.allocateString(message.length);
-        return handle(thrown, env);
-      },
+      (error) => handle(error, env),
+      env.context,
     );
-  };
 }
 
 function compileTry({ block, handler, finalizer }: ast.TryStatement, outer: Scope): Statement {

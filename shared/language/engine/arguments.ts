@@ -1,6 +1,8 @@
 /** Parses the arguments of a step or event at run time, before anything is recorded. */
 import type { Json } from "../../protocol/base/canonical.ts";
+import { DURATION_HINT, durationsIn } from "../library/duration.ts";
 import { type Field, type Signature, describeInvalid, describeUnknown, fieldCode } from "../library/signatures.ts";
+import { NAME_HINT, isReleasedName } from "../library/step-name.ts";
 import { toJson } from "../runtime/data.ts";
 import { type Context, Fn, type Value, type ValueRecord, describe, fault, isRecord } from "../runtime/values.ts";
 import type { JsonRecord } from "../types.ts";
@@ -14,7 +16,28 @@ export type Arguments = {
   readonly local: ValueRecord;
 };
 
+export const argumentCount = ({ params, options }: Signature): number => params.length + Math.min(options.size, 1);
+
+export function describeExtra(callee: string, signature: Signature): string {
+  const names = [...signature.params.map(([key]) => key), ...(signature.options.size > 0 ? ["options"] : [])];
+  return `there are more arguments than ${callee}(${names.join(", ")}) takes`;
+}
+
+function hasExtraArguments(signature: Signature, args: Value[]): boolean {
+  const [item, index, list] = args;
+  // In `names.map(channel)`, the index and the array do not come from the author.
+  if (typeof index === "number" && Array.isArray(list) && list[index] === item) return false;
+  return args.slice(argumentCount(signature)).some((value) => value !== undefined);
+}
+
+/** Whether earlier releases threw for this valid value. Their runs may have caught that error, and must do so again. */
+function wasRefused(key: string, field: Field, value: Json): boolean {
+  if (key === "name") return !field.required && !isReleasedName(value);
+  return durationsIn(key, value).some((duration) => typeof duration === "number");
+}
+
 export function parseArguments(callee: string, signature: Signature, args: Value[], context: Context): Arguments {
+  if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L3011", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
   const addArgument = (key: string, field: Field, value: Value): void => {
     if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
@@ -24,7 +47,13 @@ export function parseArguments(callee: string, signature: Signature, args: Value
       parsed.local[key] = value;
       return;
     }
-    const result = field.schema.safeParse(toJson(value, key, context));
+    const json = toJson(value, key, context);
+    if (context.legacy && wasRefused(key, field, json))
+      throw fault(
+        fieldCode(signature, key, field, false),
+        `invalid ${key}: ${key === "name" ? NAME_HINT : DURATION_HINT}`,
+      );
+    const result = field.schema.safeParse(json);
     if (!result.success) throw fault(fieldCode(signature, key, field, false), describeInvalid(key, result.error));
     if (key === "name") parsed.name = result.data as string;
     else parsed.input[key] = result.data as Json;

@@ -9,14 +9,23 @@
  *    replay runs the deciding branch again, or all branches if there was none, so it detects changes inside them and
  *    the combined result has no size limit of its own.
  */
-import type { Json } from "../../protocol/base/canonical.ts";
 import { ARRAY_METHODS } from "../library/arrays.ts";
 import { asArray } from "../library/functions.ts";
 import { isBranchKey } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
-import { assertRecordable, toJson } from "../runtime/data.ts";
+import { assertRecordable, delivered, toResult } from "../runtime/data.ts";
 import { Halt } from "../runtime/meter.ts";
-import { Fn, type Value, callable, describe, fault, isRecord, transferToParent } from "../runtime/values.ts";
+import {
+  Fn,
+  type Value,
+  callable,
+  callbackOf,
+  describe,
+  fault,
+  isExtended,
+  isRecord,
+  transferToParent,
+} from "../runtime/values.ts";
 import type { JournalEntry } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
@@ -24,16 +33,25 @@ import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
 
 /** The code and arguments of one branch, as opposed to its running state (`Branch`). */
-type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
-type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Json> };
-type Results = (readonly [key: string, value: Json])[];
+export type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
+type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Value> };
+type Results = (readonly [key: string, value: Value])[];
 
-const frozen = (value: Json): Value => Object.freeze(value) as Value;
+/** How the scopes of `Promise` differ from the others. */
+type Rules = {
+  /** Results are passed on as they are, instead of as JSON copies. */
+  readonly uncopied?: boolean;
+  /** Whether a result may win a race. By default every result may. */
+  readonly wins?: ((result: Value) => boolean) | undefined;
+};
+
+const decides = ({ outcome }: Ended, { kind }: Step, { wins }: Rules): boolean =>
+  outcome.status === "failed" || (outcome.status === "ok" && kind === "race" && (wins?.(outcome.value) ?? true));
 
 export async function runParallel(args: Arguments, branch: Branch): Promise<Value> {
   const { branches } = args.local;
   const results = await runScope("parallel", args, armsOf(branches, branch), branch);
-  return frozen(Array.isArray(branches) ? results.map(([, value]) => value) : Object.fromEntries(results));
+  return delivered(Array.isArray(branches) ? results.map(([, value]) => value) : Object.fromEntries(results), branch);
 }
 
 export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
@@ -41,7 +59,7 @@ export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
   const arms = armsOf(branches, branch);
   if (arms.length === 0) throw fault("L4016", "race needs at least one branch");
   const [[key, value]] = (await runScope("race", args, arms, branch)) as [Results[number]];
-  return frozen({ winner: Array.isArray(branches) ? Number(key) : key, value });
+  return delivered({ winner: Array.isArray(branches) ? Number(key) : key, value }, branch);
 }
 
 /**
@@ -57,14 +75,18 @@ const defaultKey = new Fn(([item], { meter }) => {
 
 export async function runFanOut(args: Arguments, branch: Branch): Promise<Value> {
   const items = [...asArray(args.local["items"])];
-  const body = callable(args.local["body"], "the body");
+  const callback = callable(args.local["body"], "the body");
+  const body = new Fn(callbackOf(callback), callback.source);
   const keys = asArray(await ARRAY_METHODS.map(items, [args.local["key"] ?? defaultKey], branch));
   const arms = keys.map((key, index): Arm => {
     if (typeof key !== "string" && typeof key !== "number")
       throw fault("L3021", `the key of item ${index} is ${describe(key)}`);
     return { key: String(key), body, args: [items[index], index] };
   });
-  return frozen((await runScope("fanOut", args, arms, branch)).map(([, value]) => value));
+  return delivered(
+    (await runScope("fanOut", args, arms, branch)).map(([, value]) => value),
+    branch,
+  );
 }
 
 function armsOf(branches: Value, { meter }: Branch): Arm[] {
@@ -86,34 +108,41 @@ function checkedKeys(arms: readonly Arm[], branch: Branch): string[] {
   return [...keys];
 }
 
-async function runScope(
+export async function runScope(
   kind: "parallel" | "race" | "fanOut",
   args: Arguments,
   arms: Arm[],
   branch: Branch,
+  rules: Rules = {},
 ): Promise<Results> {
   const branches = checkedKeys(arms, branch);
   const step = new Step(kind, args, branch);
   if (!step.entry) step.begin({ branches });
-  const ended = step.settled ? await replay(step, step.settled, arms) : decide(step, arms, await runArms(step, arms));
+  const ended = step.settled
+    ? await replay(step, step.settled, arms, rules)
+    : decide(step, arms, await runArms(step, arms, rules), rules);
   branch.advanceClock(step.entry?.endedAt);
   return ended.map(({ key, outcome }) => {
-    if (outcome.status === "ok") return [key, outcome.value];
+    if (outcome.status === "ok") {
+      if (rules.uncopied || isExtended(branch)) transferToParent(outcome.value, branch);
+      return [key, outcome.value];
+    }
     if (outcome.status === "cancelled") throw CANCELLED;
     transferToParent(outcome.error.value, branch);
     throw outcome.error;
   });
 }
 
-async function runArm({ key, body, args }: Arm, child: Branch): Promise<Ended> {
-  const outcome = await child.run(async () =>
-    toJson((await body.call(args, child)) ?? null, `the result of ${key}`, child),
-  );
+async function runArm({ key, body, args }: Arm, child: Branch, { uncopied }: Rules): Promise<Ended> {
+  const outcome = await child.run(async () => {
+    const result = await body.call(args, child);
+    return uncopied ? result : toResult(result ?? null, `the result of ${key}`, child);
+  });
   return { key, clock: child.clock, outcome };
 }
 
 /** Returns the outcomes of the branches that started, in declaration order. */
-async function runArms(step: Step, arms: readonly Arm[]): Promise<Ended[]> {
+async function runArms(step: Step, arms: readonly Arm[], rules: Rules): Promise<Ended[]> {
   const { walk } = step.branch;
   const children = arms.map(({ key }) => step.child(key));
   const cancelAll = (): void => children.forEach((child) => child.cancel());
@@ -125,9 +154,9 @@ async function runArms(step: Step, arms: readonly Arm[]): Promise<Ended[]> {
     for (const [index, child] of queue) {
       // A branch that began before a resume must run, so that its pending effects are cancelled.
       if (decided && !walk.lastSeqByPath.has(child.path)) continue;
-      const result = await runArm(arms[index] as Arm, child);
+      const result = await runArm(arms[index] as Arm, child, rules);
       ended[index] = result;
-      if (decided || (result.outcome.status === "ok" && step.kind !== "race")) continue;
+      if (decided || (result.outcome.status !== "cancelled" && !decides(result, step, rules))) continue;
       decided = true;
       cancelAll();
     }
@@ -139,11 +168,9 @@ async function runArms(step: Step, arms: readonly Arm[]): Promise<Ended[]> {
 }
 
 /** Settles the scope, and returns the branches that make up its result. */
-function decide(step: Step, arms: readonly Arm[], ended: Ended[]): Ended[] {
+function decide(step: Step, arms: readonly Arm[], ended: Ended[], rules: Rules): Ended[] {
   const branches = arms.map(({ key }) => key);
-  const [first] = ended
-    .filter(({ outcome: { status } }) => status === "failed" || (status === "ok" && step.kind === "race"))
-    .sort((a, b) => a.clock - b.clock);
+  const [first] = ended.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
   if (first === undefined) {
     const status = ended.every(({ outcome }) => outcome.status === "ok") ? "ok" : "cancelled";
     step.settle(
@@ -179,7 +206,7 @@ function digestBodies(arms: readonly Arm[], branch: Branch): string {
   return digest(JSON.stringify(bodies.sort()));
 }
 
-async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Promise<Ended[]> {
+async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[], rules: Rules): Promise<Ended[]> {
   const keys = new Set(arms.map(({ key }) => key));
   const missing = entry.branches?.find((key) => !keys.has(key));
   if (missing !== undefined)
@@ -191,9 +218,9 @@ async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Pr
   if (entry.branchDigest !== undefined && entry.branchDigest !== digestBodies(losers, step.branch)) {
     throw step.diverged("has finished, but the code of a losing branch has changed");
   }
-  await traceLosers(step, losers);
+  await traceLosers(step, losers, rules);
   if (entry.status === "cancelled") throw CANCELLED;
-  const ended = await runArms(step, arms.filter(isReplayed));
+  const ended = await runArms(step, arms.filter(isReplayed), rules);
   if (ended.some(({ outcome }) => outcome.status !== entry.status) && !step.branch.cancelled) {
     throw step.diverged(`was recorded as ${entry.status}, but now ends differently`);
   }
@@ -204,13 +231,13 @@ async function replay(step: Step, entry: JournalEntry, arms: readonly Arm[]): Pr
  * In a dry walk (a replay that only inspects the journal), notes the losing branches as skipped, so that a migration
  * does not report their steps as removed. With `enterLosers` it also replays them, to recover their steps' inputs.
  */
-async function traceLosers(step: Step, losers: readonly Arm[]): Promise<void> {
+async function traceLosers(step: Step, losers: readonly Arm[], rules: Rules): Promise<void> {
   const { trace, lastSeqByPath } = step.branch.walk;
   if (trace === undefined) return;
   for (const arm of losers) {
     const path = branchPath(step.key, arm.key);
     trace.skipped.add(path);
     if (!trace.enterLosers || !lastSeqByPath.has(path)) continue;
-    await runArm(arm, Object.assign(step.child(arm.key), { replaying: false, cancelled: true }));
+    await runArm(arm, Object.assign(step.child(arm.key), { replaying: false, cancelled: true }), rules);
   }
 }

@@ -3,6 +3,8 @@
  * The engine checks computed ones. The error codes (L3xxx) are explained in `../codes.ts`.
  */
 import type * as ast from "acorn";
+import { argumentCount, describeExtra } from "../engine/arguments.ts";
+import { durationsIn, isStandardDuration } from "../library/duration.ts";
 import {
   DESCRIPTOR_SIGNATURES,
   type Field,
@@ -13,15 +15,26 @@ import {
   fieldCode,
   isBranchKey,
 } from "../library/signatures.ts";
-import { type Node, type Report, childrenOf, isFunction, keyName } from "./tree.ts";
+import { isStandardName } from "../library/step-name.ts";
+import { type Node, type Report, type Reporter, childrenOf, isFunction, keyName } from "./tree.ts";
 
+export type CallChecker = Reporter & {
+  readonly standard: boolean;
+  /** Returns the name of the built-in function that a node calls. */
+  readonly builtinCalled: (node: Node) => string | undefined;
+};
+
+const STANDARD_NAME = "use 1 to 64 lower-case letters, digits and hyphens";
 const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRIPTOR_SIGNATURES }));
 
 export const isStep = (name: string | undefined): boolean => name !== undefined && Object.hasOwn(STEP_SIGNATURES, name);
 
 function propertiesOf(node: Node | undefined): [string, Node][] {
   if (node?.type !== "ObjectExpression") return [];
-  return node.properties.filter((item) => item.type === "Property").map((item) => [keyName(item) ?? "", item.value]);
+  return node.properties.flatMap((item) => {
+    const key = item.type === "Property" ? keyName(item) : undefined;
+    return item.type === "Property" && key !== undefined ? [[key, item.value]] : [];
+  });
 }
 
 /** Returns the elements or field values of a literal. */
@@ -29,12 +42,12 @@ function membersOf(node: Node | undefined): Node[] {
   return node?.type === "ArrayExpression" ? childrenOf(node) : propertiesOf(node).map(([, value]) => value);
 }
 
-const optionOf = (options: Node | undefined, name: string): Node | undefined =>
+export const optionOf = (options: Node | undefined, name: string): Node | undefined =>
   new Map(propertiesOf(options)).get(name);
 
 /** Whether all the keys of an options argument are visible in the source. */
-const hasKnownKeys = (node: Node | undefined): boolean =>
-  node === undefined || (node.type === "ObjectExpression" && node.properties.every(({ type }) => type === "Property"));
+export const hasKnownKeys = (node: Node | undefined): boolean =>
+  node === undefined || (node.type === "ObjectExpression" && propertiesOf(node).length === node.properties.length);
 
 /** Returns the value of a literal, or undefined if any part of it is computed. */
 function literalValue(node: Node | undefined): unknown {
@@ -52,62 +65,78 @@ function literalValue(node: Node | undefined): unknown {
 export function branchesOf(name: string, { arguments: args }: ast.CallExpression): Node[] {
   if (name === "parallel" || name === "race") return membersOf(args[0]);
   if (name === "fanOut") return args.slice(1, 2);
+  if (name === "defer") return args.slice(0, 1);
   return name === "waitUntil" ? [...args.slice(0, 1), ...membersOf(args[1])] : [];
 }
 
-export function checkCall(name: string, call: ast.CallExpression, report: Report): void {
+export function checkCall(name: string, call: ast.CallExpression, outer: CallChecker): void {
+  const naming =
+    (report: Report): Report =>
+    (code, node, message, fix) =>
+      report(code, node, message, fix, name);
+  const checker = { ...outer, error: naming(outer.error), warning: naming(outer.warning) };
   const [first, second, third] = call.arguments;
-  if (name === "sort" && isFunction(second) && second.params.length > 1) {
-    report(
-      "L4016",
-      second,
-      "`sort` takes a key function, not a comparator",
-      "write `sort(list, (item) => item.field)`",
-    );
+  if (name === "sort" && !checker.standard && isFunction(second) && second.params.length > 1) {
+    const fix = "write `sort(list, (item) => item.field)`, or `list.toSorted((a, b) => ...)`";
+    checker.error("L4016", second, "`sort` takes a key function, not a comparator", fix);
   }
   const signature = SIGNATURES.get(name);
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
-  checkArguments(name, signature, call, report);
-  if (name === "parallel" || name === "race") checkBranches(first, report);
-  if (name === "fanOut") checkFanOut(call, report);
+  checkArguments(name, signature, call, checker);
+  if (name === "parallel" || name === "race") checkBranches(first, checker);
+  if (name === "fanOut") checkFanOut(call, checker);
   if (name === "checkpoint" && third && hasKnownKeys(third)) {
     const onExpiry = optionOf(third, "onExpiry");
     const policy = onExpiry ? literalValue(onExpiry) : "fail";
     // `to` and `onExpiry: "escalate"` must be used together. A computed `onExpiry` cannot be checked here.
     if (policy !== undefined && (policy === "escalate") !== (optionOf(third, "to") !== undefined))
-      report("L3044", third);
+      checker.error("L3044", third);
   }
 }
 
-function checkArguments(name: string, signature: Signature, call: ast.CallExpression, report: Report): void {
+function checkArguments(name: string, signature: Signature, call: ast.CallExpression, checker: CallChecker): void {
+  const { error, warning, standard } = checker;
   const checkField = (key: string, field: Field, node: Node | undefined): void => {
     const code = fieldCode(signature, key, field, node === undefined);
-    if (node === undefined) return report(code, call, `${name} needs \`${key}\``);
+    if (node === undefined) return error(code, call, `${name} needs \`${key}\``);
     const value = literalValue(node);
     if (field.schema === undefined) {
       // A field without a schema holds functions.
       const isData = value !== undefined || node.type === "AwaitExpression";
-      if (field.code && isData) report(code, node, `\`${key}\` must be a function`);
-    } else if (value !== undefined) {
-      const { error } = field.schema.safeParse(value);
-      if (error) report(code, node, describeInvalid(key, error));
-    } else if (key === "name" && field.required) report("L3013", node);
-    else checkData(node, report);
+      if (field.code && isData) error(code, node, `\`${key}\` must be a function`);
+    } else if (value === undefined) {
+      if (standard && key === "name" && field.required) error("L3013", node);
+      else checkData(node, error);
+    } else if (standard && key === "name" && !isStandardName(value)) {
+      error(typeof value === "string" && /[/#:]/.test(value) ? "L3025" : code, node, undefined, STANDARD_NAME);
+    } else if (standard && !durationsIn(key, value).every(isStandardDuration)) {
+      error("L2034", node);
+    } else {
+      const invalid = field.schema.safeParse(value).error;
+      // The standard language fails a step with an invalid schema only when it is reached.
+      if (invalid) (standard && code === "L4022" ? warning : error)(code, node, describeInvalid(key, invalid));
+      else if ((key === "timeout" || key === "deadline") && typeof value === "number" && value > 0 && value < 1000)
+        warning(code, node, `this ${key} is ${value} milliseconds`, `write "${value}s" or "${value}ms"`);
+    }
   };
   signature.params.forEach(([key, field], index) => checkField(key, field, call.arguments[index]));
-  const options = call.arguments[signature.params.length];
+  const extra = call.arguments[argumentCount(signature)];
+  // Only a warning, because runs of earlier releases ignore the argument and must still compile.
+  if (extra)
+    warning("L3011", extra, `${describeExtra(name, signature)}, so this call will fail`, "remove the argument");
+  const options = signature.options.size > 0 ? call.arguments[signature.params.length] : undefined;
   if (options?.type === "Literal" || options?.type === "TemplateLiteral") {
-    return report("L3011", options, `the options of ${name} must be a record`);
+    return error("L3011", options, `the options of ${name} must be a record`);
   }
   for (const [key, node] of propertiesOf(options)) {
     const field = signature.options.get(key);
     if (field) checkField(key, field, node);
-    else report("L3011", node, describeUnknown(key, signature), "correct or remove the option");
+    else error("L3011", node, describeUnknown(key, signature), "correct or remove the option");
   }
   for (const [key, field] of signature.options) {
     if (!field.required || optionOf(options, key)) continue;
     if (hasKnownKeys(options)) checkField(key, field, undefined);
-    else if (key === "name") report("L3013", options ?? call);
+    else if (standard && key === "name") error("L3013", options ?? call);
   }
 }
 
@@ -122,13 +151,18 @@ function checkData(node: Node, report: Report): void {
   }
 }
 
-function checkBranches(branches: Node | undefined, report: Report): void {
-  if (branches?.type === "ArrayExpression") report("L3023", branches);
-  checkKeys(propertiesOf(branches), report);
+function checkBranches(branches: Node | undefined, checker: CallChecker): void {
+  if (branches?.type === "ArrayExpression") checker.warning("L3023", branches);
+  checkKeys(propertiesOf(branches), checker.error);
+  checkWorktrees(membersOf(branches), checker);
+}
+
+/** Reports worktrees that several of these concurrent branches name. */
+export function checkWorktrees(branches: readonly Node[], checker: CallChecker): void {
   const used = new Set<unknown>();
-  for (const branch of membersOf(branches)) {
-    const worktrees = worktreesIn(branch);
-    for (const node of worktrees) if (used.has(literalValue(node))) report("L3022", node);
+  for (const branch of branches) {
+    const worktrees = worktreesIn(branch, checker);
+    for (const node of worktrees) if (used.has(literalValue(node))) checker.error("L3022", node);
     for (const node of worktrees) used.add(literalValue(node));
   }
 }
@@ -142,22 +176,22 @@ function checkKeys(keys: readonly [string, Node][], report: Report): void {
   }
 }
 
-function checkFanOut({ arguments: [items, body, options] }: ast.CallExpression, report: Report): void {
+function checkFanOut({ arguments: [items, body, options] }: ast.CallExpression, checker: CallChecker): void {
   // Every item runs the same body, so concurrent items would share any worktree that is named by a literal.
   if (body && literalValue(optionOf(options, "concurrency")) !== 1) {
-    for (const node of worktreesIn(body)) report("L3022", node);
+    for (const node of worktreesIn(body, checker)) checker.error("L3022", node);
   }
   if (!hasKnownKeys(options) || optionOf(options, "key")) return;
   // Without a `key` option, a record needs an `id` to serve as its key, and an array has no key at all.
   const keyless = membersOf(items).find(
     (item) => item.type === "ArrayExpression" || (hasKnownKeys(item) && !optionOf(item, "id")),
   );
-  if (keyless) report("L3021", keyless);
+  if (keyless) (checker.standard ? checker.warning : checker.error)("L3021", keyless);
 }
 
 /** Returns the literal `worktree` options of the spawns within a node. */
-function worktreesIn(node: Node): Node[] {
-  const isSpawn = node.type === "CallExpression" && node.callee.type === "Identifier" && node.callee.name === "spawn";
+function worktreesIn(node: Node, checker: CallChecker): Node[] {
+  const isSpawn = node.type === "CallExpression" && checker.builtinCalled(node) === "spawn";
   const worktree = isSpawn ? optionOf(node.arguments[1], "worktree") : undefined;
-  return worktree?.type === "Literal" ? [worktree] : childrenOf(node).flatMap(worktreesIn);
+  return worktree?.type === "Literal" ? [worktree] : childrenOf(node).flatMap((child) => worktreesIn(child, checker));
 }

@@ -1,219 +1,201 @@
-/** Resolves a workflow's names and reports misused variables and missing awaits (the L2xxx codes in `../codes.ts`). */
+/** Reports misused variables, unknown members and missing awaits (the L2xxx codes in `../syntax-codes.ts`). */
 import type * as ast from "acorn";
-import { branchesOf, checkCall, isStep } from "./calls.ts";
+import { METHOD_NAMES, STANDARD_METHOD_NAMES, staticNamesOf } from "../library/members.ts";
+import { Fn, type Value } from "../runtime/values.ts";
+import { adviceForGlobal, adviceForMethod } from "./advice.ts";
 import {
-  type Declaration,
-  type FunctionNode,
-  type Node,
-  type Report,
-  childrenOf,
-  declarationsOf,
-  isFunction,
-  keyName,
-  targetsOf,
-} from "./tree.ts";
+  COTAL_MEMBERS,
+  INTRINSIC,
+  asynchronyOf,
+  builtinCalled,
+  isInTry,
+  isLastStatement,
+  receiverOf,
+} from "./async.ts";
+import type { Bindings } from "./bindings.ts";
+import { type CallChecker, checkCall, hasKnownKeys, optionOf } from "./calls.ts";
+import { type Node, declarationsOf, isFunction, keyName, positionOf, writtenBy, writtenName } from "./tree.ts";
 
-/** JavaScript globals that workflows lack, with the replacement to suggest. A key lists names separated by spaces. */
-const HOST_GLOBALS = new Map(
-  Object.entries({
-    console: "`log`",
-    JSON: "`json.parse` or `json.stringify`",
-    Math: "`min`, `max`, `abs`, `floor`, `ceil`, `round` or `random`",
-    "Date performance": "`now()`",
-    "setTimeout setInterval setImmediate queueMicrotask": "`sleep` or `waitUntil`",
-    "Object Reflect": "`keys`, `values`, `entries`, `has` or `merge`",
-    Array: "an array literal or `range`",
-    "Map Set WeakMap WeakSet": "a record or `unique`",
-    "Number BigInt parseInt parseFloat isNaN isFinite": "`parseNumber` and comparisons",
-    "String Symbol": "a template string",
-    Boolean: "`!!value`",
-    RegExp: "`contains`, `startsWith` or `split`",
-    "Error TypeError RangeError": 'a record such as `{ message: "..." }`',
-    "process globalThis global window": "`cotal.input`",
-    "fetch require Buffer URL Intl crypto eval Function Proxy": "`cotal.call` with an endpoint that does the work",
-    arguments: "a rest parameter, `...args`",
-  }).flatMap(([names, replacement]) => names.split(" ").map((name) => [name, replacement] as const)),
-);
-
-const COTAL_MEMBERS = ["input", "output", "call", "post", "despawn", "exec", "diff", "land"];
-const MUTATING_METHODS = new Set(["push", "pop", "shift", "unshift", "splice"]);
-
-type Scope = {
-  readonly variables: ReadonlyMap<string, Declaration>;
-  readonly parent?: Scope;
-  /** The innermost function, and the innermost that runs as a branch, such as an argument of `parallel`. */
-  readonly function?: FunctionNode;
-  readonly branch?: FunctionNode;
-  /** Inside a `try` block, or a `catch` block that has a `finally`, of the innermost function. */
-  readonly inTry?: boolean;
-};
-
-function resolve(name: string, innermost: Scope): { variable: Declaration; owner: Scope } | undefined {
-  for (let owner: Scope | undefined = innermost; owner; owner = owner.parent) {
-    const variable = owner.variables.get(name);
-    if (variable) return { variable, owner };
-  }
-  return undefined;
-}
-
-/** Returns the children that may contain variables, which excludes field names and labels. */
-function operandsOf(node: Node): Node[] {
-  if (node.type === "MemberExpression" && !node.computed) return [node.object];
-  if (node.type === "Property" && !node.computed) return [node.value];
-  if (node.type === "LabeledStatement") return [node.body];
-  // `new` is reported already, so `new Error(...)` needs no second error for `Error`.
-  if (node.type === "NewExpression" && node.callee.type === "Identifier" && node.callee.name === "Error")
-    return node.arguments;
-  return /^(?:Break|Continue|Class|Import|Meta|ExportSpecifier|ExportAll)/.test(node.type) ? [] : childrenOf(node);
-}
+const LOOPS = new Set(["ForStatement", "ForOfStatement", "ForInStatement", "WhileStatement", "DoWhileStatement"]);
+const CALLBACK_METHODS = /^(?:map|flatMap|forEach|filter|some|every|reduce|find(?:Last)?(?:Index)?|from)$/;
 
 export class NameChecker {
-  readonly #builtins: ReadonlyMap<string, unknown>;
-  readonly #report: Report;
-  readonly #branches = new Set<Node>();
-  readonly #awaited = new Set<Node>();
-  readonly #declared = new Set<Node>();
+  /** The calls that are returned from inside `try` without `await`. That `try` does not see them fail. */
+  readonly returnedInTry = new Set<Node>();
+  readonly #bindings: Bindings;
+  readonly #builtins: ReadonlyMap<string, Value>;
+  readonly #checker: CallChecker;
 
-  constructor(builtins: ReadonlyMap<string, unknown>, report: Report) {
+  constructor(bindings: Bindings, builtins: ReadonlyMap<string, Value>, checker: CallChecker) {
+    this.#bindings = bindings;
     this.#builtins = builtins;
-    this.#report = report;
+    this.#checker = checker;
   }
 
-  check(node: Node, outer: Scope = { variables: new Map() }): void {
-    const scope = this.#enter(node, outer);
-    this.#checkNode(node, scope);
-    for (const child of operandsOf(node)) {
-      if (node.type === "SwitchStatement" && child === node.discriminant) this.check(child, outer);
-      else if (node.type === "TryStatement" && child !== (node.finalizer ?? node.handler))
-        this.check(child, { ...scope, inTry: true });
-      else this.check(child, scope);
+  check(): void {
+    for (const node of this.#bindings.nodes) {
+      for (const { id } of this.#checker.standard ? declarationsOf(node) : [])
+        if (this.#builtins.has(id.name)) this.#checker.error("L2002", id, `\`${id.name}\` is a built-in name`);
+      for (const target of writtenBy(node)) this.#checkWrite(target, node);
+      if (node.type === "Identifier") this.#checkUse(node);
+      else if (node.type === "MemberExpression") this.#checkMember(node);
+      else if (node.type === "CallExpression") this.#checkCall(node);
+      else if (node.type === "NewExpression") this.#checkNew(node);
+      else if (node.type === "ClassDeclaration" || node.type === "ClassExpression") this.#checkParentClass(node);
     }
   }
 
-  #enter(node: Node, parent: Scope): Scope {
-    const declarations = declarationsOf(node);
-    if (declarations.length === 0 && !isFunction(node)) return parent;
-    for (const { id } of declarations) {
-      this.#declared.add(id);
-      if (this.#builtins.has(id.name)) this.#report("L2002", id, `\`${id.name}\` is a built-in name`);
+  #checkUse(node: ast.Identifier): void {
+    const { error, standard } = this.#checker;
+    const name = writtenName(node);
+    const binding = this.#bindings.of(node);
+    if (binding) {
+      const isEarly =
+        node !== binding.id &&
+        node.start < binding.usableFrom &&
+        positionOf(node).imported === positionOf(binding.id).imported &&
+        this.#bindings.functionOf(binding.owner) === this.#bindings.functionOf(node);
+      if (isEarly) error("L2004", node, `\`${name}\` is used before its declaration`);
+      return;
     }
-    const scope = {
-      ...parent,
-      parent,
-      variables: new Map(declarations.map((variable) => [variable.id.name, variable])),
-    };
-    if (!isFunction(node)) return scope;
-    return { ...scope, function: node, inTry: false, ...(this.#branches.has(node) && { branch: node }) };
+    if (this.#builtins.has(name) || name === "cotal") return;
+    const advice = adviceForGlobal(name, standard);
+    // `new` is reported already, so `new Error(...)` needs no second error for `Error`.
+    if (standard && name === "Error" && this.#bindings.parentOf(node)?.type === "NewExpression") return;
+    if (name === "Promise") {
+      error(
+        "L2011",
+        node,
+        undefined,
+        standard ? undefined : "await a call of `Promise.all`, `allSettled`, `race`, `any`, `resolve` or `reject`",
+      );
+    } else if (advice) error("L2012", node, `\`${name}\` is not available in a workflow`, advice);
+    else error("L2001", node, `\`${name}\` is not defined`);
   }
 
-  #checkNode(node: Node, scope: Scope): void {
-    switch (node.type) {
-      case "Identifier":
-        return this.#checkUse(node, scope);
-      case "AssignmentExpression":
-      case "ForOfStatement":
-        return targetsOf(node.left).forEach((target) => this.#checkWrite(target, scope));
-      case "UpdateExpression":
-        return this.#checkWrite(node.argument, scope);
-      case "UnaryExpression":
-        // The parser replaces a misplaced `await`, which it has already reported, with `~`.
-        return node.operator === "~" ? this.#markAwaited(node.argument) : undefined;
-      case "AwaitExpression":
-        return this.#markAwaited(node.argument);
-      case "ArrowFunctionExpression":
-        return this.#markAwaited(node.body);
-      case "ReturnStatement":
-        // Returning a call counts as awaiting it, except in a `try`, which in JavaScript would not see it reject.
-        return scope.inTry ? undefined : this.#markAwaited(node.argument);
-      case "CallExpression":
-        return this.#checkCall(node, scope);
-      case "MemberExpression": {
-        const member = cotalMember(node, scope);
-        if (member === undefined || COTAL_MEMBERS.includes(member)) return;
-        return this.#report(
-          "L2001",
-          node.property,
-          `\`cotal\` has no member \`${member}\``,
-          `use one of: ${COTAL_MEMBERS.join(", ")}`,
-        );
-      }
-      default:
-    }
-  }
-
-  #checkUse(node: ast.Identifier, scope: Scope): void {
-    const { name } = node;
-    if (this.#declared.has(node) || this.#builtins.has(name)) return;
-    const found = resolve(name, scope);
-    if (found) {
-      const early = found.owner.function === scope.function && node.start < found.variable.usableFrom;
-      if (early) this.#report("L2004", node, `\`${name}\` is used before its declaration`);
-    } else if (name === "Promise") {
-      this.#report("L2011", node);
-    } else if (HOST_GLOBALS.has(name)) {
-      this.#report("L2012", node, `\`${name}\` is not available in a workflow`, `use ${HOST_GLOBALS.get(name)}`);
-    } else if (name !== "cotal") {
-      this.#report("L2001", node, `\`${name}\` is not defined`);
-    }
-  }
-
-  #checkWrite(target: Node, scope: Scope): void {
+  #checkWrite(target: Node, writer: Node): void {
+    const { error, standard } = this.#checker;
     let root = target;
     while (root.type === "MemberExpression") root = root.object;
     if (root.type !== "Identifier") return;
-    const found = resolve(root.name, scope);
-    const isBuiltin = !found && (root.name === "cotal" || this.#builtins.has(root.name));
-    if (root === target && (isBuiltin || found?.variable.constant)) {
-      this.#report("L2003", target, `cannot assign to the constant \`${root.name}\``);
-    } else if (isBuiltin) {
-      this.#report("L2031", target, `\`${root.name}\` is frozen`);
-    } else if (found && found.owner.branch !== scope.branch) {
-      this.#report("L2032", target, `a branch cannot change \`${root.name}\`, which is declared outside it`);
+    const binding = this.#bindings.of(root);
+    const isBuiltin = !binding && (root.name === "cotal" || this.#builtins.has(root.name));
+    const isConstant = isBuiltin || binding?.constant === true || (standard && binding?.owner.type === "CatchClause");
+    if (root !== target) {
+      if (isBuiltin) error("L2031", target, `\`${root.name}\` is frozen`);
+    } else if (isConstant && writer.type !== "UnaryExpression") {
+      error("L2003", target, `cannot assign to the constant \`${writtenName(root)}\``);
     }
   }
 
-  #markAwaited(node: Node | null | undefined): void {
-    if (node?.type === "ConditionalExpression") {
-      this.#markAwaited(node.consequent);
-      this.#markAwaited(node.alternate);
-    } else if (node?.type === "LogicalExpression") this.#markAwaited(node.right);
-    else if (node?.type === "ChainExpression") this.#markAwaited(node.expression);
-    else if (node) this.#awaited.add(node);
+  #checkMember(node: ast.MemberExpression): void {
+    const { error, warning } = this.#checker;
+    const name = keyName(node);
+    if (name === undefined) return;
+    const owner = node.object.type === "Identifier" ? this.#bindings.globalName(node.object) : undefined;
+    const known = owner === "cotal" ? COTAL_MEMBERS : staticNamesOf(this.#builtins.get(owner ?? ""));
+    if (known) {
+      // Earlier releases accepted any member of `json`.
+      const report = owner === "json" ? warning : error;
+      const fix = known.length > 0 ? `use one of: ${known.join(", ")}` : "remove this use of it";
+      if (!known.includes(name)) report("L2001", node.property, `\`${owner}\` has no member \`${name}\``, fix);
+      return;
+    }
+    const parent = this.#bindings.parentOf(node);
+    const methods = this.#checker.standard ? STANDARD_METHOD_NAMES : METHOD_NAMES;
+    const isCalled = parent?.type === "CallExpression" && parent.callee === node && !parent.optional;
+    // Only a warning: a record may get the field under a computed name.
+    if (isCalled && owner === undefined && !methods.has(name) && !this.#bindings.fields.has(name))
+      warning(
+        "L4014",
+        node.property,
+        `no value has a method \`${name}\`, so this call will fail`,
+        adviceForMethod(name),
+      );
   }
 
-  #checkCall(node: ast.CallExpression, scope: Scope): void {
-    const { callee } = node;
-    if (callee.type === "MemberExpression" && MUTATING_METHODS.has(keyName(callee) ?? "")) {
-      // A record may have its own function named `push`, for example, so only known arrays are checked before the run.
-      if (definitionOf(callee.object, scope)?.type === "ArrayExpression") this.#checkWrite(callee, scope);
-    }
-    if (!this.#awaited.has(node) && this.#isAsync(callee, scope)) this.#report("L2013", node);
-    const builtin = this.#builtinName(callee, scope);
+  #checkNew({ callee }: ast.NewExpression): void {
+    if (this.#checker.standard) return;
+    const builtin = this.#builtins.get(this.#bindings.globalName(callee) ?? "");
+    if (isFunction(this.#bindings.definitionOf(callee)) || (builtin instanceof Fn && !builtin.traits?.construct))
+      this.#checker.error("L1019", callee, "`new` needs a class", "call the function without `new`, or write a class");
+  }
+
+  #checkParentClass({ superClass }: ast.Class): void {
+    const name = superClass && this.#bindings.globalName(superClass);
+    if (superClass && name && this.#builtins.has(name) && !name.endsWith("Error"))
+      this.#checker.error(
+        "L1029",
+        superClass,
+        `a class cannot extend \`${name}\``,
+        "keep the value in a field instead",
+      );
+  }
+
+  #checkCall(node: ast.CallExpression): void {
+    this.#checkAwaited(node);
+    this.#checkCallback(node);
+    const builtin = builtinCalled(node, this.#bindings);
     if (builtin === undefined) return;
-    checkCall(builtin, node, this.#report);
-    for (const branch of branchesOf(builtin, node)) this.#branches.add(branch);
+    checkCall(builtin, node, this.#checker);
+    if (builtin === "wait" && !this.#checker.standard) this.#checkWait(node);
+    const target = this.#builtins.get(builtin);
+    const limit = (target instanceof Fn && target.traits?.maxArguments) || Infinity;
+    const extra = node.arguments[limit];
+    if (extra && extra.type !== "SpreadElement")
+      this.#checker.warning(
+        "L4016",
+        extra,
+        `\`${builtin}\` does not take this argument, so the call will fail`,
+        "remove it",
+      );
   }
 
-  #isAsync(callee: Node, scope: Scope): boolean {
-    const definition = definitionOf(callee, scope);
-    if (!isFunction(definition)) return isStep(this.#builtinName(callee, scope));
-    const { body } = definition;
-    const last = body.type === "BlockStatement" ? body.body.at(-1) : body;
-    const result = last?.type === "ReturnStatement" ? last.argument : last;
-    return definition.async || (result?.type === "CallExpression" && isStep(this.#builtinName(result.callee, scope)));
+  #checkAwaited(node: ast.CallExpression): void {
+    const { error, warning, standard } = this.#checker;
+    const asynchrony = asynchronyOf(node, this.#bindings);
+    if (asynchrony === undefined || builtinCalled(node, this.#bindings) === `${INTRINSIC}setTimeout`) return;
+    const [receiver, operand] = receiverOf(node, this.#bindings);
+    // The parser replaces a misplaced `await`, which it has already reported, with `~`.
+    if (receiver?.type === "AwaitExpression" || (receiver?.type === "UnaryExpression" && receiver.operator === "~"))
+      return;
+    if (receiver?.type === "ArrowFunctionExpression" && receiver.body === operand) return;
+    if (receiver?.type === "ReturnStatement") {
+      if (asynchrony === "likely" || !isInTry(node, this.#bindings)) return;
+      this.returnedInTry.add(node);
+      if (!standard)
+        warning("L2013", node, "as in JavaScript, `try` does not see this call fail", "write `return await`");
+    } else if (standard || !isLastStatement(node, this.#bindings)) {
+      if (asynchrony === "likely")
+        warning("L2013", node, "this call is not awaited, but unlike JavaScript the workflow waits for it here");
+      else
+        error(
+          "L2013",
+          node,
+          undefined,
+          standard ? "add `await`; to run steps concurrently, use `parallel` or `fanOut`" : undefined,
+        );
+    }
   }
 
-  #builtinName(callee: Node, scope: Scope): string | undefined {
-    if (callee.type === "MemberExpression") return COTAL_MEMBERS.find((name) => name === cotalMember(callee, scope));
-    return callee.type === "Identifier" && this.#builtins.has(callee.name) ? callee.name : undefined;
+  #checkCallback({ callee, arguments: args }: ast.CallExpression): void {
+    const method = callee.type === "MemberExpression" ? (keyName(callee) ?? "") : "";
+    const callback = args[method === "from" ? 1 : 0];
+    if (this.#checker.standard || !callback || !CALLBACK_METHODS.test(method) || this.#bindings.fields.has(method))
+      return;
+    const call = { type: "CallExpression", callee: callback } as Node;
+    if (asynchronyOf(call, this.#bindings)) this.#checker.warning("L2102", callback);
   }
-}
 
-function definitionOf(node: Node, scope: Scope): Node | null | undefined {
-  return node.type === "Identifier" ? resolve(node.name, scope)?.variable.value : node;
-}
-
-function cotalMember(node: ast.MemberExpression, scope: Scope): string | undefined {
-  const isCotal = node.object.type === "Identifier" && node.object.name === "cotal" && !resolve("cotal", scope);
-  return isCotal ? keyName(node) : undefined;
+  #checkWait(node: ast.CallExpression): void {
+    const [event, options] = node.arguments;
+    const isMessage = event && builtinCalled(this.#bindings.definitionOf(event), this.#bindings) === "message";
+    if (!isMessage || !hasKnownKeys(options) || optionOf(options, "since")) return;
+    const isInLoop = (inner: Node): boolean => this.#bindings.pathTo(inner).some(({ type }) => LOOPS.has(type));
+    const fn = this.#bindings.functionOf(node);
+    const declaration = fn?.type === "FunctionDeclaration" ? fn : fn && this.#bindings.parentOf(fn);
+    const id = declaration && "id" in declaration ? declaration.id : undefined;
+    if (isInLoop(node) || (id && this.#bindings.of(id)?.references.some(isInLoop)))
+      this.#checker.warning("L2103", node);
+  }
 }

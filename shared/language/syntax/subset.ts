@@ -1,14 +1,16 @@
-/** Reports the JavaScript syntax that the workflow language leaves out. `../codes.ts` explains each L1xxx code. */
+/** Reports the syntax that the workflow language leaves out. `../syntax-codes.ts` explains each L1xxx code. */
+import type { Class } from "acorn";
 import type { Code } from "../codes.ts";
-import { type Node, type Report, childrenOf, isFunction, keyName } from "./tree.ts";
+import { regExpProblem } from "../library/regexps.ts";
+import { type Node, type Report, type Reporter, bindsThis, childrenOf, isFunction, keyName, nodesIn } from "./tree.ts";
 
-const UNSUPPORTED_NODES: Partial<Record<Node["type"], Code>> = {
+/** What only the standard language refuses, by node type or operator. */
+const NOT_STANDARD: Readonly<Record<string, Code>> = {
   ClassDeclaration: "L1001",
   ClassExpression: "L1001",
   ThisExpression: "L1002",
   ForInStatement: "L1004",
   LabeledStatement: "L1017",
-  TaggedTemplateExpression: "L1018",
   NewExpression: "L1019",
   Super: "L1019",
   ImportDeclaration: "L1020",
@@ -20,9 +22,6 @@ const UNSUPPORTED_NODES: Partial<Record<Node["type"], Code>> = {
   DoWhileStatement: "L1022",
   SequenceExpression: "L1026",
   DebuggerStatement: "L1029",
-};
-
-const UNSUPPORTED_OPERATORS: Readonly<Record<string, Code>> = {
   in: "L1004",
   instanceof: "L1016",
   delete: "L1021",
@@ -31,27 +30,97 @@ const UNSUPPORTED_OPERATORS: Readonly<Record<string, Code>> = {
   void: "L1027",
 };
 
-export function checkSubset(node: Node, source: string, report: Report, inFunction = false): void {
-  const code = UNSUPPORTED_NODES[node.type] ?? unsupportedForm(node);
-  if (code !== undefined) report(code, node);
-  if (node.type === "ReturnStatement" && !inFunction) report("L1024", node);
-  checkBodies(node, report);
-  checkLineBreaks(node, source, report);
-  for (const child of childrenOf(node)) checkSubset(child, source, report, inFunction || isFunction(node));
+type Context = { readonly parent?: Node; readonly inFunction?: boolean; readonly hasThis?: boolean };
+
+export function checkSubset(tree: Node, source: string, standard: boolean, { error, warning }: Reporter): void {
+  const visit = (node: Node, context: Context): void => {
+    const code = refusedByBoth(node) ?? (standard ? refusedByStandard(node) : undefined);
+    if (code !== undefined) error(code, node);
+    if (node.type === "ReturnStatement" && !context.inFunction) error("L1024", node);
+    if (standard) checkBodies(node, error);
+    else checkExtension(node, context, error);
+    checkLineBreaks(node, source, standard ? error : warning);
+    const inFunction = context.inFunction === true || isFunction(node);
+    for (const child of childrenOf(node)) {
+      const isField = node.type === "PropertyDefinition" && child === node.value;
+      visit(child, { parent: node, inFunction, hasThis: context.hasThis === true || bindsThis(node) || isField });
+    }
+  };
+  visit(tree, {});
 }
 
-function unsupportedForm(node: Node): Code | undefined {
-  if ("operator" in node) return UNSUPPORTED_OPERATORS[node.operator];
+function refusedByBoth(node: Node): Code | undefined {
+  if (node.type === "TaggedTemplateExpression") return "L1018";
   if (isFunction(node) && node.generator) return "L1005";
-  if (node.type === "VariableDeclaration" && node.kind === "var") return "L1003";
-  if (node.type === "Literal" && node.regex) return "L1007";
   if (node.type === "Literal" && node.bigint !== undefined) return "L1030";
   if (node.type === "ArrayExpression" && node.elements.includes(null)) return "L1012";
+  if ("key" in node && "kind" in node && (node.kind === "get" || node.kind === "set")) return "L1015";
+  return "computed" in node && keyName(node) === "__proto__" ? "L1028" : undefined;
+}
+
+function refusedByStandard(node: Node): Code | undefined {
+  if (node.type === "VariableDeclaration" && node.kind === "var") return "L1003";
+  if (node.type === "Literal" && node.regex) return "L1007";
   if (node.type === "ForOfStatement" && node.await) return "L1029";
   if (node.type === "Property" && node.computed) return "L1011";
-  if (node.type === "Property" && node.kind !== "init") return "L1015";
-  if ((node.type === "Property" || node.type === "MemberExpression") && keyName(node) === "__proto__") return "L1028";
-  return undefined;
+  return NOT_STANDARD["operator" in node ? node.operator : node.type];
+}
+
+/** Reports the parts of modules, classes and TypeScript that the default language leaves out. */
+function checkExtension(node: Node, { parent, hasThis }: Context, error: Report): void {
+  const refuse = (what: string, fix: string): void => error("L1029", node, `${what} not supported`, fix);
+  if (
+    node.type === "ImportExpression" ||
+    (/^(?:Im|Ex)port.*Declaration$/.test(node.type) && parent?.type !== "Program")
+  )
+    error(
+      "L1020",
+      node,
+      "imports and exports must be at the top level",
+      'write `import { name } from "./file.js"` there',
+    );
+  else if (node.type === "MetaProperty")
+    error("L1020", node, `\`${node.meta.name}.${node.property.name}\` is not available`, "remove it");
+  else if ((node.type === "ThisExpression" || node.type === "Super") && !hasThis)
+    error("L1002", node, "there is no `this` outside a method", "use a variable");
+  else if (node.type === "PrivateIdentifier")
+    refuse("private names are", `use an ordinary name, such as \`_${node.name}\``);
+  else if (
+    node.type === "Property" &&
+    node.method &&
+    nodesIn(node.value, (inner) => !bindsThis(inner)).some(({ type }) => type === "Super")
+  )
+    refuse("`super` in a record is", "use a class");
+  else if (node.type === "ClassDeclaration" || node.type === "ClassExpression") checkSubclass(node, error);
+  else if (node.type === "Literal" && node.regex) checkRegExp(node, node.regex, error);
+  else if (node.type === "StaticBlock") refuse("static blocks are", "move the statements below the class");
+  else if (/^(?:TS|Decorator)/.test(node.type))
+    refuse("this TypeScript syntax is", "use records, functions and `import` instead of namespaces and decorators");
+  else if (node.type === "MethodDefinition" || node.type === "PropertyDefinition") {
+    const name = keyName(node);
+    if (name === undefined)
+      return node.computed ? refuse("computed names in a class are", "write the name") : undefined;
+    if (node.type === "PropertyDefinition") return;
+    // JavaScript would treat an instance as a promise.
+    if (name === "then") refuse(`a method named \`${name}\` is`, "rename it, and call it explicitly");
+    const body = node.kind === "constructor" ? nodesIn(node.value, (inner) => !isFunction(inner)) : [];
+    if (body.some((inner) => inner.type === "ReturnStatement" && inner.argument))
+      refuse("returning a value from a constructor is", "use a static method");
+  }
+}
+
+function checkRegExp(node: Node, { pattern, flags }: { pattern: string; flags: string }, error: Report): void {
+  const problem = regExpProblem(pattern, flags);
+  if (problem !== undefined) error("L1007", node, problem, "capture the text in a group, and test it in code");
+}
+
+function checkSubclass({ superClass, body }: Class, error: Report): void {
+  for (const member of superClass ? body.body : []) {
+    if (member.type !== "MethodDefinition") continue;
+    const callsSuper = nodesIn(member).some((node) => node.type === "CallExpression" && node.callee.type === "Super");
+    if (member.kind === "constructor" && !callsSuper)
+      error("L1029", member, "this constructor must call `super`", "begin it with `super(...)`");
+  }
 }
 
 function checkBodies(node: Node, report: Report): void {

@@ -6,7 +6,8 @@ import type { Position } from "../diagnostics.ts";
 export type Node = ast.AnyNode;
 export type FunctionNode = Extract<Node, { params: unknown }>;
 /** Reports a problem at `node`. `message` and `fix` replace the default texts for `code`. */
-export type Report = (code: Code, node: Node, message?: string, fix?: string) => void;
+export type Report = (code: Code, node: Node, message?: string, fix?: string, callee?: string) => void;
+export type Reporter = { readonly error: Report; readonly warning: Report };
 
 export type Declaration = {
   readonly id: ast.Identifier;
@@ -27,9 +28,35 @@ export function childrenOf(node: Node): Node[] {
     .filter((value): value is Node => typeof value === "object" && value !== null && "type" in value);
 }
 
+/** Returns a node and everything in it, parents first. It does not look inside nodes that `enter` rejects. */
+export function nodesIn(root: Node, enter: (node: Node) => boolean = () => true): Node[] {
+  const nodes = [root];
+  for (const node of nodes) if (node === root || enter(node)) for (const child of childrenOf(node)) nodes.push(child);
+  return nodes;
+}
+
+/** Changes a node in place, so that whatever refers to it sees the replacement. It keeps its position. */
+export function replaceNode(node: Node, replacement: object): void {
+  const fields = { ...replacement, start: node.start, end: node.end, loc: node.loc };
+  for (const key of Object.keys(node)) Reflect.deleteProperty(node, key);
+  Object.assign(node, fields);
+}
+
+/** Creates a node at the position of another. */
+export const nodeAt = ({ start, end, loc }: Node, fields: object): Node => ({ start, end, loc, ...fields }) as Node;
+export const identifierAt = (at: Node, name: string): Node => nodeAt(at, { type: "Identifier", name });
+
+export function declarationAt(at: Node, kind: "const" | "let", id: Node, init: Node | null): Node {
+  const declarations = [nodeAt(at, { type: "VariableDeclarator", id, init })];
+  return nodeAt(at, { type: "VariableDeclaration", kind, declarations });
+}
+
+/** Returns a variable's name as it was written. Linking adds `#` and a number to the top-level names of each file. */
+export const writtenName = ({ name }: ast.Identifier): string => name.replace(/#.*/, "");
+
 /** Returns the name of a property or member, unless it is computed at run time. */
-export function keyName(node: ast.Property | ast.AssignmentProperty | ast.MemberExpression): string | undefined {
-  const key = node.type === "Property" ? node.key : node.property;
+export function keyName(node: Extract<Node, { computed: boolean }>): string | undefined {
+  const key = node.type === "MemberExpression" ? node.property : node.key;
   if (key.type === "Literal") return String(key.value);
   return key.type === "Identifier" && !node.computed ? key.name : undefined;
 }
@@ -54,13 +81,37 @@ export function targetsOf(pattern: Node | null | undefined): Node[] {
   }
 }
 
+/** Returns the variables and members that a node changes, apart from those that it declares. */
+export function writtenBy(node: Node): Node[] {
+  if (node.type === "UpdateExpression") return [node.argument];
+  if (node.type === "UnaryExpression" && node.operator === "delete")
+    return [node.argument.type === "ChainExpression" ? node.argument.expression : node.argument];
+  const assigns =
+    node.type === "AssignmentExpression" || node.type === "ForOfStatement" || node.type === "ForInStatement";
+  return assigns && node.left.type !== "VariableDeclaration" ? targetsOf(node.left) : [];
+}
+
+/** Whether a node has its own `this`. */
+export const bindsThis = (node: Node): boolean => isFunction(node) && node.type !== "ArrowFunctionExpression";
+
+const usesThis = (node: Node): boolean =>
+  bindsThis(node) &&
+  nodesIn(node, (inner) => !bindsThis(inner)).some(({ type }) => type === "ThisExpression" || type === "Super");
+
+/** Declares `this` or `super`, which the compiler treats as variables. */
+const keyword = (node: Node, name: string): Declaration => ({
+  id: identifierAt(node, name) as ast.Identifier,
+  constant: true,
+  usableFrom: 0,
+});
+
 function variablesIn(pattern: Node | null | undefined): Declaration[] {
   return targetsOf(pattern)
     .filter((target) => target.type === "Identifier")
     .map((id) => ({ id, constant: false, usableFrom: id.start }));
 }
 
-function declaredBy(node: Node | null | undefined): Declaration[] {
+export function declaredBy(node: Node | null | undefined): Declaration[] {
   switch (node?.type) {
     case "VariableDeclaration":
       return node.declarations.flatMap(({ id, init, end }) => {
@@ -69,12 +120,13 @@ function declaredBy(node: Node | null | undefined): Declaration[] {
         return variablesIn(id).map((variable) => ({ ...variable, constant }));
       });
     case "FunctionDeclaration":
-    case "ClassDeclaration":
       return node.id ? [{ id: node.id, constant: false, usableFrom: 0, value: node }] : [];
-    // Unsupported declarations count too, so that their uses are not reported as well.
+    case "ClassDeclaration":
+      return node.id ? [{ id: node.id, constant: false, usableFrom: node.start, value: node }] : [];
     case "ImportDeclaration":
-      return node.specifiers.flatMap(({ local }) => variablesIn(local));
+      return node.specifiers.map(({ local }) => ({ id: local, constant: true, usableFrom: 0 }));
     case "ExportNamedDeclaration":
+    case "ExportDefaultDeclaration":
       return declaredBy(node.declaration);
     default:
       return [];
@@ -85,9 +137,17 @@ function declaredBy(node: Node | null | undefined): Declaration[] {
 export function declarationsOf(node: Node): Declaration[] {
   if (isFunction(node)) {
     const id = node.type === "FunctionExpression" ? node.id : undefined;
-    return [...(id ? [{ id, constant: true, usableFrom: 0, value: node }] : []), ...node.params.flatMap(variablesIn)];
+    return [
+      ...(id ? [{ id, constant: true, usableFrom: 0, value: node }] : []),
+      ...node.params.flatMap(variablesIn),
+      ...(usesThis(node) ? [keyword(node, "this")] : []),
+    ];
   }
   switch (node.type) {
+    case "ClassDeclaration":
+      return [keyword(node, "super")];
+    case "ClassExpression":
+      return [keyword(node, "super"), ...(node.id ? [{ id: node.id, constant: true, usableFrom: 0 }] : [])];
     case "Program":
     case "BlockStatement":
       return node.body.flatMap(declaredBy);

@@ -122,7 +122,7 @@ describe("a run", () => {
 
   test("is not started with an invalid program or input", async () => {
     const deep: unknown = JSON.parse("[".repeat(80) + "]".repeat(80));
-    for (const args of [{ source: "var x;" }, { source: " ".repeat(300_000) }, { source: "", input: deep }]) {
+    for (const args of [{ source: "with (x) {}" }, { source: " ".repeat(300_000) }, { source: "", input: deep }]) {
       await expect(space.runs.start(args)).rejects.toMatchObject({ code: "bad-request" });
     }
   });

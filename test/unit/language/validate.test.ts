@@ -2,75 +2,44 @@
 import { expect, test } from "vitest";
 import { LIMITS, check, compile, formatDiagnostic } from "../../../shared/language/index.ts";
 
-const codesOf = (source: string): string[] => check(source).map(({ code }) => code);
+/** A warning's code ends with `?`. */
+const codesOf = (source: string, language?: string): string[] =>
+  check(source, "x.js", language).map(({ code, severity }) => (severity === "error" ? code : `${code}?`));
 
 test.each([
-  ["L1001", "class A {}"],
   ["L1002", "log(this);"],
-  ["L1003", "var b = 1;"],
-  ["L1004", "for (const k in a) {}"],
-  ["L1004", "'x' in a;"],
   ["L1005", "function* g() { yield 1; }"],
-  ["L1007", "log(/x/);"],
-  ["L1008", "function f() { return\n1; }"],
-  ["L1008", "log(a) // note\n[0].x;"],
-  ["L1008", "a\n(1);"],
-  ["L1009", "if (a) log(1);"],
-  ["L1010", "switch (a) { case 1: log(1); case 2: }"],
-  ["L1011", "log({ [a]: 1 });"],
   ["L1012", "log([1, , 2]);"],
   ["L1013", "with (a) {}"],
   ["L1015", "log({ get x() {} });"],
-  ["L1016", "a instanceof a;"],
-  ["L1017", "x: while (a) { break x; }"],
   ["L1018", "a`x`;"],
-  ["L1019", "throw new Error('x');"],
   ["L1019", "super.x;"],
-  ["L1020", "import b from 'b'; log(b);"],
-  ["L1020", "export const b = 1;"],
   ["L1020", "import('b');"],
   ["L1020", "import.meta;"],
   ["L1020", "new.target;"],
-  ["L1021", "delete a.x;"],
   ["L1021", "delete a;"],
-  ["L1022", "do {} while (a);"],
   ["L1023", "function f() { await sleep('1s'); }"],
   ["L1024", "return;"],
-  ["L1025", "a == 1;"],
-  ["L1026", "a, a;"],
-  ["L1027", "void a;"],
   ["L1028", "a.__proto__;"],
   ["L1028", "log({ '__proto__': 1 });"],
-  ["L1029", "debugger;"],
-  ["L1029", "const = ;"],
-  ["L1029", "for await (const x of a) {}"],
   ["L1030", "1n;"],
   ["L2001", "missing;"],
   ["L2001", "cotal.ouput(1);"],
-  ["L2002", "const keys = 1;"],
-  ["L2002", "(message) => 1;"],
   ["L2003", "a = 1;"],
   ["L2003", "[log] = a;"],
   ["L2004", "log(b); let b;"],
   ["L2004", "const b = b;"],
-  ["L2011", "Promise.all([]);"],
-  ["L2012", "Date.now();"],
-  ["L2013", "sleep('1s');"],
-  ["L2013", "async function f() {} const p = f();"],
-  ["L2013", "const f = () => sleep('1s'); f();"],
-  ["L2013", "() => { try { return sleep('1s'); } catch {} };"],
+  ["L2013", "sleep('1s'); log(1);"],
+  ["L2013", "async function f() {} const p = f(); log(1);"],
+  ["L2013", "const f = () => sleep('1s'); f(); log(1);"],
   ["L2031", "cotal.input.x = 1;"],
   ["L2032", "let n; await parallel({ x: () => { n = 1; } });"],
   ["L2032", "const all = []; await fanOut(a, (x) => all.push(x), { name: 'f' });"],
   ["L3011", "await sleep('1s', { nmae: 'x' });"],
-  ["L3011", "await turn(a, { name: 'x', deadline: 5 });"],
   ["L3012", "await turn(a);"],
   ["L3012", "await cotal.post('c', 't', {});"],
-  ["L3013", "await turn(a, { name: a });"],
-  ["L3014", "await checkpoint('Not Kebab', 'p');"],
-  ["L3021", "await fanOut([{ x: 1 }], log, { name: 'f' });"],
   ["L3022", "await parallel({ x: () => spawn('p', { worktree: 'w' }), y: () => spawn('p', { worktree: 'w' }) });"],
-  ["L3023", "await parallel([log]);"],
+  ["L3023?", "await parallel([log]);"],
   ["L3024", "await race({ x: log, x: log });"],
   ["L3025", "await race({ 'x/y': log });"],
   ["L3041", "await cotal.call('e', 'c', { x: undefined }, { name: 'c' });"],
@@ -85,11 +54,68 @@ test.each([
   ["L4016", "await cotal.exec('npm test', { name: 'x' });"],
   ["L4016", "await cotal.land('fix', { name: 'x' });"],
   ["L3048", "await spawn('p', { worktree: '../x' });"],
-  ["L4016", "await sleep(1000);"],
-  ["L4016", "sort(a, (x, y) => x - y);"],
-  ["L4022", "await ask(a, { name: 'q', schema: { x: 'text' } });"],
 ])("F2.02 %s is reported for %j", (code, source) => {
   expect(codesOf(`const a = {};\n${source}`)).toEqual([code]);
+  expect(codesOf(`const a = {};\n${source}`, "2")).toEqual([code]);
+});
+
+test.each([
+  ["L1001", "class A {}"],
+  ["L1003", "var b = 1;"],
+  ["L1004", "for (const k in a) {}"],
+  ["L1004", "'x' in a;"],
+  ["L1007", "log(/x/);"],
+  ["L1009", "if (a) log(1);"],
+  ["L1010", "switch (a) { case 1: log(1); case 2: }"],
+  ["L1011", "log({ [a]: 1 });"],
+  ["L1016", "a instanceof a;"],
+  ["L1017", "x: while (a) { break x; }"],
+  ["L1019", "throw new Error('x');"],
+  ["L1020", "export const b = 1;"],
+  ["L1021", "delete a.x;"],
+  ["L1022", "do {} while (a);"],
+  ["L1025", "a == 1;"],
+  ["L1026", "a, a;"],
+  ["L1027", "void a;"],
+  ["L1029", "debugger;"],
+  ["L1029", "for await (const x of a) {}"],
+  ["L2002", "const keys = 1;"],
+  ["L2002", "(message) => 1;"],
+  ["L3013", "await turn(a, { name: a });"],
+  ["L3014", "await checkpoint('Not Kebab', 'p');"],
+  ["L2012", "log(NaN, 1);"],
+  ["L2012", "log(Infinity);"],
+  ["L2003", "try {} catch (e) { e = 1; }"],
+  ["L2013", "sleep('1s');"],
+  ["L2034", "await sleep(1000);"],
+  ["L2034", "await turn(a, { name: 'x', deadline: '1.5h' });"],
+  ["L2034", "await spawn('p', { permits: { wallClock: 5000 } });"],
+  ["L3025", "await checkpoint('a/b', 'p');"],
+  ["L1008", "const b: number = 1;"],
+])("F2.02 only the standard language reports %s for %j", (code, source) => {
+  expect(codesOf(`const a = {};\n${source}`)).toEqual([]);
+  expect(codesOf(`const a = {};\n${source}`, "2")).toEqual([code]);
+});
+
+test.each([
+  [["L1008?"], ["L1008"], "function f() { return\n1; }"],
+  [["L1008?"], ["L1008"], "log(a) // note\n[0].x;"],
+  [["L1008?"], ["L1008"], "a\n(1);"],
+  [["L1029"], ["L1008"], "const = ;"],
+  [["L1102"], ["L1020"], "import b from 'b'; log(b);"],
+  [[], ["L2011"], "await Promise.all([]);"],
+  [["L2012"], ["L2012"], "self;"],
+  [["L2013?"], [], "() => { try { return sleep('1s'); } catch {} };"],
+  [["L2032?"], ["L2032"], "let n; const x = () => { n = 1; }; await parallel({ x });"],
+  [["L3011?"], ["L2034"], "await turn(a, { name: 'x', deadline: 30 });"],
+  [["L3021"], ["L3021?"], "await fanOut([{ x: 1 }], log, { name: 'f' });"],
+  [["L4016"], ["L2034"], "await sleep('soon');"],
+  [["L4016"], [], "sort(a, (x, y) => x - y);"],
+  [["L4022"], ["L4022?"], "await ask(a, { name: 'q', schema: { x: 'text' } });"],
+  [[], [], "await checkpoint('a--b', 'p');"],
+])("F2.02 the default language reports %j and the standard %j for %j", (ordinary, standard, source) => {
+  expect(codesOf(`const a = {};\n${source}`)).toEqual(ordinary);
+  expect(codesOf(`const a = {};\n${source}`, "2")).toEqual(standard);
 });
 
 test.each([
@@ -108,13 +134,15 @@ test.each([
 
 test("F2.02 all errors are reported in order, also after one that stops the parser", () => {
   const source = "var a;\nwith (a) {}\n() => await a;\nconsole.log(a == 1);";
-  expect(codesOf(source)).toEqual(["L1003", "L1013", "L1023", "L2012", "L1025"]);
-  expect(() => compile(source, "x.js")).toThrow("x.js:1:1: error L1003: `var` is not supported (and 4 more)");
+  expect(codesOf(source, "2")).toEqual(["L1003", "L1013", "L1023", "L2012", "L1025"]);
+  expect(() => compile(source, "x.js", "2")).toThrow(
+    "x.js:1:1: error L1003: the standard language has no `var` (and 4 more)",
+  );
 });
 
 test("F2.02 an error shows the file, the line, a code frame and the fix", () => {
   expect(
-    check("\r\nconst t = Date.now();\r\n", "x.js").flatMap((found) => formatDiagnostic(found).split("\n")),
+    check("\r\nconst t = Date.now();\r\n", "x.js", "2").flatMap((found) => formatDiagnostic(found).split("\n")),
   ).toEqual([
     "x.js:2:11: error L2012: `Date` is not available in a workflow",
     "  2 | const t = Date.now();",
