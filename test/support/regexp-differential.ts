@@ -39,9 +39,9 @@ const plain = (value: unknown): unknown =>
     ? Object.entries(value).map(([key, member]) => [key, plain(member)])
     : value;
 
-type Call = (self: any, method: string, ...args: unknown[]) => unknown;
+type Call = (self, method: string, ...args: unknown[]) => unknown;
 
-function observe(pattern: any, text: string, start: number, template: string, call: Call): unknown {
+function observe(pattern, text: string, start: number, template: string, call: Call): unknown {
   const withIndex = (self: unknown, method: string, ...args: unknown[]): unknown => {
     pattern.lastIndex = start;
     return [method, plain(call(self, method, ...args)), pattern.lastIndex];

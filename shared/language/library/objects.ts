@@ -150,8 +150,8 @@ function emptyCopy(value: Value & object, context: Context): Value & object {
   return createError(type, { message: value["message"], ...("cause" in value && { cause: undefined }) }, context);
 }
 
-function structuredClone([root, options]: Value[], context: Context): Value {
-  if (isRecord(options) && options["transfer"] !== undefined) throw fault("L4016", "values cannot be transferred");
+function structuredClone(args: Value[], context: Context): Value {
+  if (args.length === 0 || args[1] !== undefined) throw fault("L4016", "structuredClone takes one argument");
   const copies = new Map<Value, Value>();
   const clone = (value: Value, depth: number): Value => {
     context.meter.read(SIZE.field);
@@ -174,7 +174,7 @@ function structuredClone([root, options]: Value[], context: Context): Value {
     }
     return copy;
   };
-  return clone(root, 0);
+  return clone(args[0], 0);
 }
 
 export const OBJECT_GLOBALS: ValueRecord = {

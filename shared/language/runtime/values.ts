@@ -147,7 +147,9 @@ const ERROR_TYPES: Partial<Record<Code, string>> = {
 };
 
 export function fault(code: Code, message: string = CODES[code][0], type = ERROR_TYPES[code] ?? "Error"): ProgramError {
-  return new ProgramError(markAsError(Object.freeze({ code, kind: "runtime", message: truncate(message) }), type));
+  // Without a copy, the start of a long message would keep all of it in memory.
+  const text = message.length > LIMITS.messageLength ? structuredClone(truncate(message)) : truncate(message);
+  return new ProgramError(markAsError(Object.freeze({ code, kind: "runtime", message: text }), type));
 }
 
 export const isPrimitive = (value: Value): value is Primitive => typeof value !== "object" || value === null;
@@ -297,6 +299,8 @@ export const isOwned = (value: object, { depth }: Context): boolean =>
  * it. Returns whether it holds one of the program's functions, whose variables cannot be transferred.
  */
 export function transferToParent(root: Value, parent: Context): boolean {
+  // The journal records the start of a thrown text.
+  if (typeof root === "string") parent.meter.flatten(root);
   const queue = [root];
   for (const value of queue) {
     parent.meter.read(SIZE.field);
