@@ -41,6 +41,7 @@ const MODULES: readonly Module[] = [
     packages: {
       acorn: "*",
       "@sveltejs/acorn-typescript": "*",
+      re2js: "*",
       "node:path": ["posix"],
       zod: "*",
       "node:crypto": ["hash"],
