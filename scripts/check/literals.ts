@@ -10,7 +10,7 @@ const EXEMPT = /^(?:shared\/protocol|test|scripts\/check)\//;
 /** Excludes file names such as `cotal.json`, but not `cotal.json.x`. */
 const FILE_NAME = "(?:js|ts|json|ya?ml|toml|conf|log|pid|md|db)(?![\\w.])";
 /** Excludes built-ins of the workflow language such as `cotal.input`, but not `cotal.input.x`. */
-const WORKFLOW_BUILTIN = "(?:input|output|call|post)(?![\\w.])";
+const WORKFLOW_BUILTIN = "(?:input|output|call|post|exec|child|continueAsNew|defer)(?![\\w.])";
 
 const PATTERNS: readonly { readonly what: string; readonly pattern: RegExp }[] = [
   {
