@@ -217,11 +217,10 @@ function classify(thrown: unknown): Classification {
   if (thrown instanceof RequestError || thrown instanceof ProtocolError) {
     return { code: ErrorCode.Unavailable, text: "the connection to the broker was lost", outcome: Outcome.Unknown };
   }
-  if (
-    thrown instanceof InvalidArgumentError ||
-    thrown instanceof InvalidSubjectError ||
-    thrown instanceof InvalidOperationError
-  ) {
+  // Its message says what is wrong, for example that the payload exceeds the broker's `max_payload`.
+  if (thrown instanceof InvalidArgumentError)
+    return notExecuted(ErrorCode.BadRequest, `invalid NATS request: ${thrown.message}`);
+  if (thrown instanceof InvalidSubjectError || thrown instanceof InvalidOperationError) {
     return notExecuted(ErrorCode.BadRequest, "invalid NATS request");
   }
   return classifySocketError(thrown);

@@ -1,6 +1,8 @@
 /** Separates errors that fail a step from faults that the host retries, and converts both for storage. */
 import type { EffectOutcome } from "../../../shared/language/types.ts";
+import { GOAL_DETAIL } from "../../../shared/protocol/api/goal-shapes.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { SubmissionTooLarge } from "../../../shared/protocol/journal/strict-json.ts";
 import type { RunError } from "../../../shared/protocol/run/shapes.ts";
 
 export const RETRY_BACKOFF = { baseMs: 200, capMs: 30_000, jitter: 0.5 };
@@ -13,12 +15,19 @@ const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.NotFound,
   ErrorCode.AlreadyExists,
   ErrorCode.FailedPrecondition,
+  ErrorCode.OpMismatch,
   ErrorCode.ClassMismatch,
+  ErrorCode.TargetMismatch,
+  ErrorCode.SenderMismatch,
   ErrorCode.ContractInvalid,
   ErrorCode.Unimplemented,
 ]);
 
-export const isRejection = ({ code }: CotalError): boolean => REJECTIONS.has(code);
+/** The provisioner's refusal of a submission is final, whatever its code. */
+export const isRejection = (error: CotalError): boolean =>
+  REJECTIONS.has(error.code) ||
+  error instanceof SubmissionTooLarge ||
+  error.details.some(({ kind, state }) => kind === GOAL_DETAIL && state === "rejected");
 
 type Failure = Pick<RunError, "code" | "message" | "next"> & { readonly outcome?: string | undefined };
 

@@ -7,7 +7,7 @@
  * 2. Errors never quote the input.
  */
 import { MAX_DEPTH } from "../base/canonical.ts";
-import { ErrorCode, badRequest, notExecuted } from "../base/errors.ts";
+import { CotalError, ErrorCode, Outcome, badRequest } from "../base/errors.ts";
 import { parseJson } from "../base/json.ts";
 import type { AdmissionCeiling } from "../contract/documents.ts";
 
@@ -26,9 +26,16 @@ export function parseStrictJson(bytes: Uint8Array, ceiling: AdmissionCeiling): u
   return value;
 }
 
+/** Unlike other errors with its code, it does not pass with time. */
+export class SubmissionTooLarge extends CotalError {
+  constructor(message: string) {
+    super(ErrorCode.ResourceExhausted, message, { outcome: Outcome.NotExecuted });
+  }
+}
+
 export function assertWithin(found: number, limit: number, unit: string): void {
   if (found <= limit) return;
-  throw notExecuted(ErrorCode.ResourceExhausted, `the submission has ${found} ${unit}, over the limit of ${limit}`);
+  throw new SubmissionTooLarge(`the submission has ${found} ${unit}, over the limit of ${limit}`);
 }
 
 /** `items` counts array elements and object members. `names` counts only the members. */
