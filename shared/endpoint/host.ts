@@ -24,6 +24,7 @@ import type { BodyTarget } from "../protocol/endpoint/envelope.ts";
 import { type Caller, EndpointName } from "../protocol/endpoint/grammar.ts";
 import { RegisterAnswer, type ServeCredential } from "../protocol/api/provisioner-shapes.ts";
 import { createExecutor } from "../serve/actions/executor.ts";
+import { hidingExceptions } from "../serve/exceptions.ts";
 import type { Guard } from "../serve/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../serve/serve.ts";
 import { activeTracer, startTracing } from "../tracing/tracer.ts";
@@ -64,7 +65,10 @@ export type HostedEndpoint = ReceiptOptions & {
   /** Maximum goals that run at once (default 256). Waiting goals do not count. */
   readonly maxGoals?: number;
   readonly onServed?: (event: ServedEvent) => void;
-  /** Reports background failures of registration, renewal and permission lookups. */
+  /**
+   * Reports background failures of registration, renewal and permission lookups. It also gets exceptions other than
+   * `CotalError`, whose text the caller does not get. Without it, those exceptions are printed to standard error.
+   */
   readonly onTrouble?: (error: CotalError) => void;
 };
 
@@ -141,6 +145,7 @@ async function registerAndServe(
   const instance = { endpoint, instanceId, epoch };
   const checkpoints = createCheckpoints({ call: session.call, ...instance });
   const onFault = hosted.onTrouble ?? (() => undefined);
+  const callerErrorOf = hidingExceptions(hosted.onTrouble);
   const stopping = new AbortController();
   const governed = { ...hosted, session, checkpoints, stopping: stopping.signal };
   const handlers = enforceTraits(governed, contract, hosted.handlers);
@@ -148,6 +153,7 @@ async function registerAndServe(
   const executor = createExecutor({
     ...hosted,
     handlers,
+    callerErrorOf,
     signReceipt,
     space,
     instanceId,
@@ -175,6 +181,7 @@ async function registerAndServe(
         epoch,
         contract,
         handlers,
+        callerErrorOf,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),

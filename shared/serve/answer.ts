@@ -21,10 +21,12 @@ import {
   type EndpointReply,
   errorReply,
 } from "../protocol/endpoint/envelope.ts";
+import { BUSY_DETAIL } from "../protocol/endpoint/error-codes.ts";
 import { type Caller, DESCRIBE, type EndpointRequestSubject, type Incarnation } from "../protocol/endpoint/grammar.ts";
 import { DispatchStage, responderOutcome } from "../protocol/endpoint/outcome.ts";
 import { readRequest } from "../protocol/endpoint/read-envelope.ts";
 import type { Contract } from "../protocol/contract/contract.ts";
+import type { CallerErrorOf } from "./exceptions.ts";
 import type { CallContext, Guard } from "./handlers.ts";
 import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
 import { withTimeout } from "../async/wait.ts";
@@ -50,6 +52,8 @@ export type Responder = {
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
   /** A local check before every handler. It is unrelated to guard endpoints. */
   readonly guard: Guard | undefined;
+  /** By default the caller gets the text of any exception. */
+  readonly callerErrorOf?: CallerErrorOf | undefined;
 };
 
 export type RequestResult = {
@@ -86,7 +90,8 @@ export async function handleEndpointRequest(
         : await run(responder, command, checked, progress);
     return toResult(id, replyExpected, data);
   } catch (thrown) {
-    return toResult(id, replyExpected, errorAtStage(toCotalError(thrown), progress.stage));
+    const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? toCotalError(thrown);
+    return toResult(id, replyExpected, errorAtStage(error, progress.stage));
   }
 }
 
@@ -110,7 +115,9 @@ export function rejectOversizedRequest(maxBytes: number): Required<RequestResult
 export function rejectOverBudget(perSecond: number): Required<RequestResult> {
   const message = `this caller is over its limit of ${perSecond} requests a second, in which large ones count as several`;
   const next = "send fewer requests, or ask the operator to raise the service's REQUEST_RATE setting";
-  return rejectUnparsed(new CotalError(ErrorCode.ResourceExhausted, message, { next }));
+  return rejectUnparsed(
+    new CotalError(ErrorCode.ResourceExhausted, message, { next, details: [{ kind: BUSY_DETAIL }] }),
+  );
 }
 
 function rejectUnparsed(cause: CotalError): Required<RequestResult> {
@@ -203,5 +210,6 @@ function busy(): CotalError {
   return new CotalError(ErrorCode.ResourceExhausted, "too many concurrent requests, in total or from this caller", {
     outcome: Outcome.NotExecuted,
     next: "try again shortly",
+    details: [{ kind: BUSY_DETAIL }],
   });
 }

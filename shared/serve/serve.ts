@@ -83,6 +83,7 @@ export type ServeOptions = {
   /** A local check that runs before every handler. It is unrelated to guard endpoints. */
   readonly guard?: Guard;
   readonly checkHandle?: Responder["checkHandle"];
+  readonly callerErrorOf?: Responder["callerErrorOf"];
   /** Groups commands into lanes with separate concurrency limits. By default there is one lane. */
   readonly lane?: (command: string) => string;
   /** Maximum request size in bytes, including headers. By default only the broker's limit applies. */
@@ -117,6 +118,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     checkTarget: options.checkTarget ?? (() => Promise.resolve()),
     guard: options.guard,
     checkHandle: options.checkHandle,
+    callerErrorOf: options.callerErrorOf,
   };
   const subjects = endpointSubjects(space);
   const replyTo = subjects.replies(endpoint, responder.self);

@@ -4,6 +4,7 @@ import { retryTransient } from "../../client/rpc/transient.ts";
 import type { Session } from "../../client/session/types.ts";
 import { anchorsOf } from "../../client/signing/anchors.ts";
 import type { Anchor } from "../../protocol/signed/anchors.ts";
+import type { CotalError } from "../../protocol/base/errors.ts";
 import type { Payment } from "../../protocol/signed/receipts.ts";
 import type { ActionContext, CallContext } from "../../serve/handlers.ts";
 import type { ArtifactKey } from "../../trust/artifacts.ts";
@@ -24,6 +25,7 @@ export type GovernedHost = ReceiptOptions & {
   readonly session: Session;
   readonly checkpoints: Checkpoints;
   readonly stopping: AbortSignal;
+  readonly onTrouble?: (error: CotalError) => void;
 };
 
 export const isGoal = (call: CallContext): call is ActionContext => "seq" in call;

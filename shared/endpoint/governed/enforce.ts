@@ -7,12 +7,13 @@
 import { setMaxListeners } from "node:events";
 import { retryTransient } from "../../client/rpc/transient.ts";
 import { traitsOf } from "../../client/signing/traits.ts";
-import { ErrorCode, Outcome, notExecuted, toCotalError, withOutcome } from "../../protocol/base/errors.ts";
+import { ErrorCode, Outcome, notExecuted, withOutcome } from "../../protocol/base/errors.ts";
 import type { CompiledCommand, Contract } from "../../protocol/contract/contract.ts";
 import { contractInvalid } from "../../protocol/contract/limits.ts";
 import { GovernedTrait, declaredTraits } from "../../protocol/contract/traits.ts";
 import { GuardTerms } from "../../protocol/signed/guards.ts";
 import { enforcingHandlers } from "../../serve/command-table.ts";
+import { hidingExceptions } from "../../serve/exceptions.ts";
 import type { CallContext, Handler, HandlerTable } from "../../serve/handlers.ts";
 import { type GovernedHost, type ReceiptOptions, isGoal, requestOf } from "./context.ts";
 import { passGuard } from "./guard.ts";
@@ -78,7 +79,8 @@ function withChecks(host: GovernedHost, command: CompiledCommand, handle: Handle
   };
   const enforcing: Handler = async (args, call) => {
     const allowed = await admit(args, call).catch((thrown: unknown) => {
-      throw withOutcome(toCotalError(thrown), Outcome.NotExecuted);
+      const error = hidingExceptions(host.onTrouble)(thrown, command.document.name, call.requestId);
+      throw withOutcome(error, Outcome.NotExecuted);
     });
     return handle(allowed as never, call);
   };

@@ -15,6 +15,7 @@ import type { GoalError, GoalOutcome } from "../../protocol/journal/goal.ts";
 import { type Lease, type LeaseRef, MAX_LEASE_WAIT_MS, type TakeAnswer } from "../../protocol/pool/commands.ts";
 import { submissionOfItem } from "../../protocol/pool/subjects.ts";
 import { failed, succeeded } from "../../serve/actions/outcome.ts";
+import { hidingExceptions } from "../../serve/exceptions.ts";
 import { parseArgs, parseResult } from "../../serve/payloads.ts";
 import { type PoolClient, createPoolClient } from "./pool-client.ts";
 
@@ -38,7 +39,10 @@ export type WorkerOptions<P extends CommandDeclaration = CommandDeclaration> = {
   readonly pool: P;
   /** Maximum items at once. Default: 1. */
   readonly concurrency?: number;
-  /** Reports discarded results, and requests that keep failing. */
+  /**
+   * Reports discarded results, requests that keep failing, and exceptions other than `CotalError`, whose text the
+   * submitter does not get. Without it, those exceptions are printed to standard error.
+   */
   readonly onTrouble?: (error: CotalError) => void;
 };
 
@@ -175,7 +179,8 @@ class WorkLoop {
         await parseResult(command, await this.#work((await parseArgs(command, args)) as never, context)),
       );
     } catch (thrown) {
-      return failed(thrown, signal);
+      const { pool, onTrouble } = this.#options;
+      return failed(thrown, signal, (cause) => hidingExceptions(onTrouble)(cause, pool.name, ref.id));
     }
   }
 }

@@ -15,6 +15,9 @@ export const DetailKind = {
 } as const;
 export type DetailKind = (typeof DetailKind)[keyof typeof DetailKind];
 
+/** Error detail: the responder had no capacity for the request, and will accept it once others have ended. */
+export const BUSY_DETAIL = "ai.cotal.busy";
+
 export function isExtensionCode(code: string): boolean {
   return ERROR_CODE.test(code) && REVERSE_DNS.test(code);
 }

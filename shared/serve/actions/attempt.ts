@@ -9,7 +9,7 @@
 import { timerDelay } from "../../async/wait.ts";
 import { AckBody, nakBody } from "../../protocol/base/broker-subjects.ts";
 import { isBounded } from "../../protocol/base/canonical.ts";
-import { CotalError, ErrorCode, badRequest, isErrorCode } from "../../protocol/base/errors.ts";
+import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../protocol/base/errors.ts";
 import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import { type BodyTarget, ENVELOPE_VERSION } from "../../protocol/endpoint/envelope.ts";
 import { writeToken } from "../../protocol/endpoint/forms.ts";
@@ -21,6 +21,7 @@ import { type GoalOutcome, MAX_PROGRESS_BYTES } from "../../protocol/journal/goa
 import { type Executor, progressTopic } from "../../protocol/journal/subjects.ts";
 import { parseArgs, parseResult } from "../payloads.ts";
 import type { ServedCommand } from "../command-table.ts";
+import type { CallerErrorOf } from "../exceptions.ts";
 import type { ActionContext, Guard, WaitReason } from "../handlers.ts";
 import { type CheckpointClient, awaitCheckpoint } from "./checkpoint.ts";
 import type { Link } from "./link.ts";
@@ -32,6 +33,8 @@ export type AttemptDeps = Executor & {
   readonly checkpoints: CheckpointClient;
   readonly checkTarget?: ((target: BodyTarget, caller: Caller) => Promise<void>) | undefined;
   readonly guard?: Guard | undefined;
+  /** By default the caller gets the text of any exception. */
+  readonly callerErrorOf?: CallerErrorOf | undefined;
   readonly signReceipt?: ((fact: AcceptanceFact, outcome: GoalOutcome) => string) | undefined;
   readonly isStopping: () => boolean;
   /** Called when the provisioner refuses to let this process start work. */
@@ -152,7 +155,8 @@ export class Attempt {
       const data = await command.handle(args as never, context);
       return succeeded(await parseResult(command.compiled, data));
     } catch (thrown) {
-      return failed(thrown, context.signal);
+      const errorOf: CallerErrorOf = this.#deps.callerErrorOf ?? toCotalError;
+      return failed(thrown, context.signal, (cause) => errorOf(cause, name, fact.id));
     }
   }
 

@@ -17,9 +17,9 @@ export const succeeded = (data: unknown): GoalOutcome => storable({ state: "succ
 /**
  * Once `signal` has aborted, any error but `UncertainOutcome` means `cancelled`: libraries report aborts in many ways.
  */
-export function failed(thrown: unknown, signal: AbortSignal): GoalOutcome {
+export function failed(thrown: unknown, signal: AbortSignal, errorOf: (thrown: unknown) => CotalError): GoalOutcome {
   const isAbortError = signal.aborted && thrown instanceof Error && thrown.name === "AbortError";
-  const error = goalErrorOf(toCotalError(isAbortError ? signal.reason : thrown));
+  const error = goalErrorOf(errorOf(isAbortError ? signal.reason : thrown));
   if (thrown instanceof UncertainOutcome) return storable({ state: "uncertain", error });
   if (signal.aborted) return storable({ state: "cancelled", error: { ...error, code: ErrorCode.Cancelled } });
   return storable({ state: error.code === ErrorCode.Expired ? "expired" : "failed", error });

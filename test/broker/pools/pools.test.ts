@@ -29,6 +29,7 @@ let space: TestSpace;
 let pools: PoolEndpoint;
 let ann: Session;
 let bob: Session;
+const troubles: string[] = [];
 beforeAll(async () => {
   space = await startSpace();
   pools = await poolEndpoint(space, POOLS);
@@ -50,7 +51,8 @@ async function commit(worker: Session, pool: string, lease: Partial<Lease>, data
 }
 
 async function work(worker: Session, pool: string, run: WorkFunction<ReturnType<typeof textPool>>): Promise<void> {
-  const { drain } = await startWorker(worker, { endpoint, pool: textPool(pool), concurrency: 3 }, run);
+  const onTrouble = ({ message }: Error): void => void troubles.push(message);
+  const { drain } = await startWorker(worker, { endpoint, pool: textPool(pool), concurrency: 3, onTrouble }, run);
   onTestFinished(() => void drain());
 }
 
@@ -73,7 +75,12 @@ test("W134.11 workers share the items, each within its concurrency, and an error
     texts.map((text) => `${text} for ${dotForm(pools.caller.me.principal)}`),
   );
   expect(started.toSorted()).toEqual(texts.toSorted());
-  expect(await (await submit("shared", "bad")).outcome()).toMatchObject({ state: "failed", attempt: 1 });
+  expect(await (await submit("shared", "bad", "b1")).outcome()).toMatchObject({
+    state: "failed",
+    attempt: 1,
+    error: { code: "internal", message: "shared had an unexpected error in the request b1" },
+  });
+  expect(troubles).toContain("shared failed for the request b1: cannot do this");
   await expectDepth("shared", 0);
 });
 
