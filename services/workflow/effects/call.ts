@@ -1,8 +1,11 @@
 /**
  * `cotal.call`: calls a command as the run, with the step's request id.
  *
- * Invariant: a request that may have run is sent again only if its command is a `read`, or is of class `journal` and
- * therefore deduplicated by its id. Otherwise the step fails with an unknown outcome.
+ * Invariants
+ * 1. A request that may have run is sent again only if its command is a `read`, or is of class `journal` and therefore
+ *    deduplicated by its id. Otherwise the step fails with an unknown outcome.
+ * 2. A call that waits is stored as not sent, so a restart does not make its outcome unknown.
+ * 3. A busy endpoint delays a call until its deadline, and uses none of its attempts.
  */
 import { z } from "zod";
 import { mayRetryCall } from "../../../shared/client/rpc/retry.ts";
@@ -10,11 +13,14 @@ import type { EffectRequest } from "../../../shared/language/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError, withOutcome } from "../../../shared/protocol/base/errors.ts";
 import type { Effect as CommandEffect } from "../../../shared/protocol/contract/documents.ts";
 import { DEFAULT_DEADLINE_MS, DeliveryClass, MAX_DEADLINE_MS } from "../../../shared/protocol/endpoint/envelope.ts";
+import { BUSY_DETAIL } from "../../../shared/protocol/endpoint/error-codes.ts";
 import { workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { RunError } from "../../../shared/protocol/run/shapes.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { stepTrace } from "../tracing.ts";
+import { CallWindow } from "./call-window.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { failedStep } from "./failures.ts";
+import { failedStep, runErrorOf } from "./failures.ts";
 import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
 
 type Request = EffectRequest<"call">;
@@ -23,10 +29,14 @@ type Request = EffectRequest<"call">;
 const DEFAULT_RETRY = { attempts: 8, backoff: 250 };
 const MAX_BACKOFF_MS = 3_600_000;
 
-/** Stored only for a step that has been retried or submitted. While `nextAt` is set, no request is in flight. */
+/** Stored only for a step that has been delayed, retried or submitted. While `nextAt` is set, no request is in flight. */
 const Attempts = z.object({
   failures: z.int(),
+  /** How often the endpoint was busy. Present once the call has had to wait for capacity. */
+  refusals: z.int().optional(),
   nextAt: z.number().optional(),
+  /** Why the latest attempt failed. */
+  error: RunError.optional(),
   /** Whether an earlier attempt may have run. */
   mayHaveRun: z.boolean(),
   /** The endpoint, if the command is of class `journal` and is therefore submitted as a goal. */
@@ -35,16 +45,27 @@ const Attempts = z.object({
 type Attempts = z.infer<typeof Attempts>;
 const FIRST_ATTEMPT: Attempts = { failures: 0, mayHaveRun: false };
 
+/** By loaded run and endpoint. */
+const windows = new WeakMap<EffectContext, Map<string, CallWindow<Attempts>>>();
+
+function windowOf(run: EffectContext, { input: { endpoint } }: Request): CallWindow<Attempts> {
+  const byEndpoint = windows.get(run) ?? new Map<string, CallWindow<Attempts>>();
+  const window = byEndpoint.get(endpoint) ?? new CallWindow();
+  windows.set(run, byEndpoint.set(endpoint, window));
+  return window;
+}
+
 export const call: Effect<"call"> = {
   advance: async (run, request) => {
-    if (!request.resumed) return attempt(run, request, FIRST_ATTEMPT);
-    const { nextAt, ...before } = (await readAttempts(run, request))?.value ?? FIRST_ATTEMPT;
+    const window = windowOf(run, request);
+    const before = window.waiting.get(request.requestId) ?? (await attemptsSoFar(run, request));
     if (before.submittedTo !== undefined) return submit(run, request);
-    // No retry was scheduled, so the step may have been interrupted after its request was sent.
-    if (nextAt === undefined) return attempt(run, request, { ...before, mayHaveRun: true });
-    if (nextAt > run.host.now()) return waiting({ at: nextAt });
-    // Clear `nextAt` before sending, so that the step counts as possibly sent if this host crashes.
-    await writeAttempts(run, request, before);
+    const now = run.host.now();
+    if (before.nextAt !== undefined && before.nextAt > now) return retryAt(before.nextAt, before);
+    if (before.refusals !== undefined) window.resume(now);
+    const mayStart = window.hasRoom(now) && !(request.resumed && isBeingReleased(run));
+    if (!mayStart && now < (request.dueAt ?? Infinity)) return waitForRoom(run, request, before);
+    window.waiting.delete(request.requestId);
     return attempt(run, request, before);
   },
   // When a step is cancelled, `peek` looks for an outcome, and `stop` runs if there is none. Only goals need either.
@@ -54,32 +75,86 @@ export const call: Effect<"call"> = {
     return goal && outcomeOf(goal);
   },
   stop: async (run, step) => {
+    for (const window of windows.get(run)?.values() ?? []) window.waiting.delete(step.requestId);
     const endpoint = (await readAttempts(run, step))?.value.submittedTo;
     if (endpoint !== undefined) await cancelGoal(run, { endpoint, requestId: step.requestId });
   },
 };
 
-async function attempt(run: EffectContext, request: Request, before: Attempts): Promise<Progress> {
+async function attemptsSoFar(run: EffectContext, request: Request): Promise<Attempts> {
+  if (!request.resumed) return FIRST_ATTEMPT;
+  const stored = (await readAttempts(run, request))?.value ?? FIRST_ATTEMPT;
+  // No retry was scheduled, so the step may have been interrupted after its request was sent.
+  return stored.nextAt === undefined ? { ...stored, mayHaveRun: true } : stored;
+}
+
+/** Before a shutdown or a migration, the driver waits only briefly for calls in flight. */
+const isBeingReleased = ({ host, row }: EffectContext): boolean =>
+  host.stopping.aborted || host.table.cached(row.runId)?.heldUntil !== undefined;
+
+async function waitForRoom(run: EffectContext, request: Request, before: Attempts): Promise<Progress> {
+  const window = windowOf(run, request);
+  const attempts = { refusals: 0, ...before, nextAt: before.nextAt ?? run.host.now() };
+  if (before.nextAt === undefined) await writeAttempts(run, request, attempts);
+  window.waiting.set(request.requestId, attempts);
+  return retryAt(Math.min(window.nextCheck(run.host.now()), request.dueAt ?? Infinity), attempts);
+}
+
+const retryAt = (at: number, { failures, error }: Attempts): Progress => ({
+  ...waiting({ at }),
+  ...(error && { retry: { failures, error } }),
+});
+
+async function attempt(run: EffectContext, request: Request, { nextAt, ...before }: Attempts): Promise<Progress> {
+  const window = windowOf(run, request);
+  window.inFlight += 1;
+  let sent: Sent;
+  try {
+    // Clear `nextAt` before sending, so that the step counts as possibly sent if this host crashes.
+    if (nextAt !== undefined) await writeAttempts(run, request, before);
+    sent = await send(run, request, before);
+  } finally {
+    window.inFlight -= 1;
+  }
+  if (sent.status === "error") return afterFailure(run, request, before, sent.error, sent.effect);
+  window.accepted();
+  if (sent.status !== "action") return sent;
+  await writeAttempts(run, request, { ...before, submittedTo: request.input.endpoint });
+  return submit(run, request);
+}
+
+/** An action is submitted instead of being sent. */
+type Sent =
+  | Progress
+  | { readonly status: "action" }
+  | { readonly status: "error"; readonly error: CotalError; readonly effect: CommandEffect | undefined };
+
+async function send(run: EffectContext, request: Request, before: Attempts): Promise<Sent> {
   const { endpoint, command, args } = request.input;
   // Set just before sending, so `undefined` also means that the request was not sent.
   let effect: CommandEffect | undefined;
   try {
     const { endpoints } = await run.client();
     const contract = (await endpoints.resolve(endpoint, command, timeLeft(run, request))).command;
-    if (contract.class !== DeliveryClass.Journal) {
-      if (before.mayHaveRun && contract.effect !== "read")
-        return failedStep(unknownOutcome(request, "was interrupted"));
-      const { requestId } = request;
-      const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
-      ({ effect } = contract);
-      return succeeded((await endpoints.call(endpoint, command, args, options)).data);
-    }
+    if (contract.class === DeliveryClass.Journal) return { status: "action" };
+    if (before.mayHaveRun && contract.effect !== "read") return failedStep(unknownOutcome(request, "was interrupted"));
+    const { requestId } = request;
+    const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
+    ({ effect } = contract);
+    return succeeded((await endpoints.call(endpoint, command, args, options)).data);
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;
-    return afterFailure(run, request, before, toCotalError(thrown), effect);
+    return { status: "error", error: toCotalError(thrown), effect };
   }
-  await writeAttempts(run, request, { ...before, submittedTo: endpoint });
-  return submit(run, request);
+}
+
+/**
+ * Older endpoints, and handlers with a limit of their own, do not mark their refusal as busy. It could then be final,
+ * as for a quota, so it counts as busy only while other calls of the run may be the cause.
+ */
+function isBusy({ code, outcome, details }: CotalError, othersInFlight: number): boolean {
+  if (code !== ErrorCode.ResourceExhausted || outcome !== Outcome.NotExecuted) return false;
+  return othersInFlight > 0 || details.some(({ kind }) => kind === BUSY_DETAIL);
 }
 
 /** `effect` is `undefined` if the attempt failed before its request was sent. */
@@ -91,13 +166,20 @@ async function afterFailure(
   effect: CommandEffect | undefined,
 ): Promise<Progress> {
   const error = effect === undefined ? withOutcome(cause, Outcome.NotExecuted) : cause;
+  const window = windowOf(run, request);
+  if (isBusy(error, window.inFlight)) {
+    const { refusals = 0 } = before;
+    window.refused(run.host.now(), refusals);
+    return waitForRoom(run, request, { ...before, refusals: refusals + 1, error: runErrorOf(error) });
+  }
   const { attempts, backoff } = request.input.retry ?? DEFAULT_RETRY;
   const failures = before.failures + 1;
   const nextAt =
     run.host.now() + Math.min(backoff * 2 ** Math.min(before.failures, 32), Math.max(backoff, MAX_BACKOFF_MS));
   if (mayRetryCall(error, effect) && failures < attempts && nextAt < (request.dueAt ?? Infinity)) {
-    await writeAttempts(run, request, { ...before, failures, nextAt });
-    return waiting({ at: nextAt });
+    const after = { ...before, failures, nextAt, error: runErrorOf(error) };
+    await writeAttempts(run, request, after);
+    return retryAt(nextAt, after);
   }
   const isUnknown = effect !== "read" && (before.mayHaveRun || error.outcome === Outcome.Unknown);
   return failedStep(isUnknown ? unknownOutcome(request, `failed (${error.message})`, error.code) : error);
