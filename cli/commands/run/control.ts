@@ -1,18 +1,22 @@
 /** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`: the commands that change existing workflow runs. */
 import type { Command } from "commander";
 import { parseDuration } from "../../../shared/language/library/duration.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { RepeatedSteps } from "../../../shared/protocol/run/repeats.ts";
 import { Exit, UsageError } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
+import type { Output } from "../../output/output.ts";
 import { oneLine, plural } from "../../output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { hasKeyboard, readKey } from "./keyboard.ts";
 import { loadProgram } from "./program-file.ts";
 import { runItem } from "./progress.ts";
 
 export function registerControl(run: Command): void {
   const answerCommand = run
     .command("answer <run> [checkpoint]")
-    .description("Answer a checkpoint. Its name is needed only if several are open.")
+    .description("Answer a checkpoint, given by its key or name. By default, whichever one is open.")
     .option("--value <json>", 'the answer: JSON, @FILE, or - for standard input (default: {"approved":true})');
   handle(answerCommand, answer);
   const cancelCommand = run
@@ -31,7 +35,10 @@ export function registerControl(run: Command): void {
     .command("migrate <run> <file>")
     .description("Replace the program of an unfinished run.")
     .option("--dry-run", "only check that the program agrees with the recorded steps")
-    .option("--override <keys...>", "allow the program to drop these spawns or answered checkpoints");
+    .option(
+      "--override <keys...>",
+      "allow the program to drop these spawns or answered checkpoints, or to run these finished steps again",
+    );
   handle(migrateCommand, migrate);
   const pruneCommand = run
     .command("prune")
@@ -43,7 +50,7 @@ export function registerControl(run: Command): void {
 async function answer(invocation: Invocation<{ value?: string }>, runId = "", step?: string): Promise<void> {
   const value = await jsonArgument("--value", invocation.options.value);
   const answered = await withRuns(invocation, (runs) => runs.answer(runId, { step, value }));
-  invocation.out.item({ kind: "answered", ...answered }, `Answered. Run ${runId} continues.`);
+  invocation.out.item({ kind: "answered", ...answered }, `Answered ${oneLine(answered.step)}. Run ${runId} continues.`);
 }
 
 async function cancel(invocation: Invocation<OperatorFlag & { reason?: string }>, runId = ""): Promise<void> {
@@ -64,13 +71,33 @@ async function migrate(
   const program = loadProgram(file, out);
   if (program === undefined) return Exit.Refused;
   const args = { source: program.source, dryRun: options.dryRun, overrides: options.override };
-  const result = await withRuns(invocation, (runs) => runs.migrate(runId, args));
+  const result = await withRuns(invocation, (runs) =>
+    runs.migrate(runId, args).catch(async (thrown: unknown) => {
+      const [repeats] = toCotalError(thrown).details.flatMap((detail) => RepeatedSteps.safeParse(detail).data ?? []);
+      if (repeats === undefined) throw thrown;
+      printRepeats(out, repeats);
+      if (options.dryRun === true || out.json || !hasKeyboard()) throw thrown;
+      const key = await readKey("Migrate anyway? [y] yes  [n] no: ", ["y", "n"], new AbortController().signal);
+      if (key !== "y") throw thrown;
+      return runs.migrate(runId, { ...args, overrides: [...(options.override ?? []), ...repeats.overrides] });
+    }),
+  );
   out.item(
     { kind: "migrated", ...result },
-    ...result.orphans.map((key) => `The new program does not reach ${oneLine(key)}.`),
+    ...result.orphans.map((key) => `The new program does not reach ${oneLine(key)} before its first new step.`),
     `Run ${runId} ${result.applied ? "now uses" : "can be migrated to"} ${oneLine(file)}.`,
   );
   return Exit.Done;
+}
+
+function printRepeats(out: Output, { steps, total }: RepeatedSteps): void {
+  out.lines(
+    "These steps have finished and may have changed something, but the new program does not reuse their results:",
+    ...steps.map(
+      ({ key, as }) => `  ${oneLine(as === undefined ? `${key} may run again` : `${key} would run again, as ${as}`)}`,
+    ),
+    ...(total > steps.length ? [`  and ${total - steps.length} more`] : []),
+  );
 }
 
 async function prune(invocation: Invocation<{ olderThan: string }>): Promise<void> {

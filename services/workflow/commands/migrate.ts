@@ -1,6 +1,6 @@
 /**
  * Replaces the program of an unfinished run. An orphan is a recorded step that the new program does not reach, and
- * `overrides` names orphans that would block the migration but that the caller agrees to drop.
+ * `overrides` names orphans that would block the migration but that the caller agrees to drop or repeat.
  *
  * Invariants
  * 1. The new program is checked against a journal that nobody is appending to, and takes effect with one write to the
@@ -20,6 +20,7 @@ import { readProgram, readRunState } from "../store/programs.ts";
 import { waitForRow } from "../store/run-table.ts";
 import { requireRun } from "./access.ts";
 import { assertUnfinished } from "./control.ts";
+import { assertNoRepeats } from "./repeats.ts";
 
 const HOLD_MS = 20_000;
 
@@ -50,13 +51,15 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   const notifies = [...foldJournal(run.journal)].filter(
     ([key, { kind }]) => kind === "notify" && !undelivered.has(key),
   );
-  const plan = await planMigration(host.compile(source, row.name), run, {
+  const program = host.compile(source, row.name);
+  const plan = await planMigration(program, run, {
     overrides,
     // The `notify` steps whose notices have all been delivered. As orphans, they do not block the migration.
     carried: notifies.map(([key]) => key),
   });
   const [first, ...others] = plan.errors;
   if (first !== undefined) throw new LanguageError(first, ...others);
+  await assertNoRepeats(host, row, { run, program, orphans: plan.orphans, overrides });
   return { ...plan, entries: run.journal.length };
 }
 
