@@ -10,6 +10,7 @@ import { Exit } from "../../exit.ts";
 import type { Item, Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
+import { shellQuote } from "../../own-command.ts";
 import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
 import { type RunContext, questionAsker, takesKey } from "./questions.ts";
 
@@ -17,6 +18,8 @@ const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
 const QUESTION_POLL_MS = 500;
 const STYLES = { pending: "yellow", ok: "green", failed: "red", cancelled: "dim", refused: "red" } as const;
+/** An unfinished run keeps its latest error until it next waits, so a running one may have recovered. */
+const RETRY_LABELS: Partial<Record<Run["state"], string>> = { waiting: "Retrying after ", running: "Retried after " };
 
 export const runItem = (run: RunSummary): Item => ({ kind: "run", ...withIsoTimestamps(run, "createdAt", "endedAt") });
 
@@ -71,7 +74,8 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   return [
     `Waiting for a person${until}: ${indented(typeof prompt === "string" ? prompt : "", 4)}`,
     ...(change === undefined ? [] : [`    ${indented(describeChange(change), 4)}`]),
-    `  next: cotal run answer ${runId} ${step.name ?? ""}${value}`,
+    // Unlike its name, a step's key cannot also match a later question.
+    `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))}${value}`,
   ];
 }
 
@@ -88,7 +92,7 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
   };
   const lines = [
     `Run ${runId} ${verb[state]}${took}.`,
-    ...(error === undefined ? [] : [`  ${error.code}: ${error.message}`]),
+    ...(error === undefined ? [] : [`  ${RETRY_LABELS[state] ?? ""}${error.code}: ${error.message}`]),
     ...(error?.frame?.split("\n") ?? []).map((line) => `  ${line}`),
     ...(error?.next === undefined ? [] : [`  next: ${error.next}`]),
     ...(state === "completed" ? [`Output: ${JSON.stringify(output)}`] : []),

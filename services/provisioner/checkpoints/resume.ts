@@ -7,11 +7,13 @@ import {
   CheckpointResponse,
 } from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
 import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
 import type { CompiledSchema } from "../../../shared/protocol/contract/compile.ts";
 import { orEmptyObject } from "../../../shared/protocol/contract/precheck.ts";
 import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { Scope } from "../../../shared/protocol/endpoint/views.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
@@ -65,7 +67,10 @@ export async function resumeCheckpoint(
   const stored = await loadCheckpoint(context, ref);
   await assertMayAnswer(context, stored, by);
   assertWaiting(context, stored);
-  if (response.deny !== true) assertMatches(stored.spec.schema, response.value);
+  if (response.deny !== true) {
+    assertMatches(stored.spec.schema, response.value);
+    assertClearVerdict(ref, stored, response.value);
+  }
   const answer = { ...CheckpointResponse.parse(response), token: ref.token, by: by.id };
   const answerId = derivedId({ value: null, artifact: null, ...answer });
   // The id is derived from the content, so an existing row already holds this answer.
@@ -98,6 +103,19 @@ async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint,
       ? "use the actor that it is waiting for"
       : "ask its owner or named approver, who needs the approve capability",
   );
+}
+
+/** A program that tests `value.approved` would take "no" for yes. An asker's own schema may give the field any type. */
+function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
+  if (spec.approval === undefined || !isObject(value) || !Object.hasOwn(value, "approved")) return;
+  const fields = isObject(spec.schema) ? spec.schema["properties"] : undefined;
+  if (isObject(fields) && Object.hasOwn(fields, "approved")) return;
+  if (spec.schema !== undefined && endpoint !== EndpointName.Workflow) return;
+  if (typeof value["approved"] !== "boolean")
+    throw badRequest("approved must be true or false", 'answer again, with {"approved":true} or {"approved":false}');
+  // An agent's request is allowed by any answer that is not a denial.
+  if (!value["approved"] && endpoint === EndpointName.Manager)
+    throw badRequest("an approval of this request cannot have approved: false", "deny it instead, as with cotal deny");
 }
 
 function assertMatches(schema: unknown, value: unknown): void {
