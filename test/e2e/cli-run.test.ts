@@ -1,8 +1,11 @@
 /** The `cotal run` commands, as the user of a new local space. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type TestPlane, startPlane, withDaemons } from "../support/cli.ts";
+import { programFile } from "../support/programs.ts";
+import { startTerminal } from "../support/terminal.ts";
+import { until } from "../support/until.ts";
 
 let plane: TestPlane;
 
@@ -54,6 +57,63 @@ test("start and show say that an agent waits for an approval, or is paused", asy
   await plane.json("agent", "resume", name);
   expect((await following.ended).code).toBe(0);
   expect(following.out().match(/waiting for your approval/g)).toHaveLength(1);
+}, 90_000);
+
+/** Starts a run, and returns its id once `run show` prints the text. */
+async function startUntil(name: string, source: string, text: string): Promise<string> {
+  const [{ runId }] = await plane.json("run", "start", program(name, source), "--detach");
+  await shown(runId, text);
+  return runId;
+}
+
+async function shown(runId: string, text: string): Promise<string> {
+  let out = "";
+  await until(
+    `show prints ${text}`,
+    async () => (out = (await plane.run("run", "show", runId)).out).includes(text) || out,
+    60_000,
+  );
+  return out;
+}
+
+test("the command that show offers answers only its own question, and only with a boolean", async () => {
+  const source = 'for (const stage of ["staging", "production"]) { await checkpoint("deploy", `To ${stage}?`); }';
+  const runId = await startUntil("stages.js", source, "To staging?");
+  expect(await shown(runId, "To staging?")).toContain(`next: cotal run answer ${runId} '/checkpoint:deploy#0'\n`);
+  const answer = (...options: string[]) => plane.run("run", "answer", runId, "/checkpoint:deploy#0", ...options);
+  expect((await answer("--value", '{"approved":"no"}')).err).toContain("approved must be true or false");
+  expect((await answer()).code).toBe(0);
+  await shown(runId, "To production?");
+  expect(await answer()).toMatchObject({ code: 1, err: expect.stringContaining("answered") });
+  expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ waitingFor: ["/checkpoint:deploy#1"] });
+}, 90_000);
+
+test("show says why a run is retrying", async () => {
+  const source = 'await cotal.call("com.example.down", "x", {}, { name: "s", retry: { attempts: 2, backoff: "1h" } });';
+  const runId = await startUntil("retry.js", source, "is waiting.");
+  expect((await plane.run("run", "show", runId)).out).toMatch(/Retrying after unavailable: .*com.example.down/);
+}, 90_000);
+
+test("a migration that would repeat a step is refused, or asked about on a terminal", async () => {
+  const source = (name: string): string => `await cotal.post("news", "Hi", { name: "${name}" }); await sleep("1h");`;
+  const runId = await startUntil("greet.js", source("greet"), "Waiting for sleep");
+  const migrate = ["run", "migrate", runId, program("hello.js", source("hello"))];
+  expect(await plane.run(...migrate)).toMatchObject({
+    code: 1,
+    out: expect.stringContaining("/post:greet#0 would run again, as /post:hello#0"),
+    err: expect.stringContaining("--override '/post:greet#0'"),
+  });
+  for (const [key, code] of [
+    ["n", 1],
+    ["y", 0],
+  ] as const) {
+    const terminal = startTerminal([process.execPath, programFile("cli/main"), ...migrate, "--state", plane.state], {});
+    onTestFinished(terminal.kill);
+    await terminal.next("[n] no: ");
+    terminal.type(key);
+    expect(await terminal.exitCode()).toBe(code);
+  }
+  await shown(runId, "post hello");
 }, 90_000);
 
 test("a failed run exits with 1 and shows its source line", async () => {

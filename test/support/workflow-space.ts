@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { signedIn } from "../../cli/signed-in.ts";
 import { deferred } from "../../shared/async/deferred.ts";
+import { pause } from "../../shared/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, type Session, connect } from "../../shared/client/index.ts";
 import { runsOf } from "../../shared/client/runs/runs.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/endpoint/index.ts";
@@ -52,13 +53,24 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
   const { owner } = (await actor("steps", ["serve"])).me.principal;
   await plane.json("endpoint", "assign", ENDPOINT, "--owner", owner);
   const { handlers, ...endpoint } = recordingEndpoint();
-  const served = await hostEndpoint(login("steps"), { endpoint: ENDPOINT, clusters: [CLUSTER], handlers });
+  const troubles: string[] = [];
+  let refusals = 0;
+  const served = await hostEndpoint(login("steps"), {
+    endpoint: ENDPOINT,
+    clusters: [CLUSTER],
+    handlers,
+    onServed: ({ result }) => void (result === ErrorCode.ResourceExhausted && (refusals += 1)),
+    onTrouble: ({ message }) => void troubles.push(message),
+  });
   const session = await actor("person", ["run", "approve", "spawn", ENDPOINT]);
   const runs = runsOf(session);
   const start = async (source: string): Promise<string> =>
     (await runs.start({ source, input: { endpoint: ENDPOINT } })).runId;
   return {
     ...endpoint,
+    troubles,
+    /** How many requests the endpoint has refused for lack of capacity. */
+    refusals: () => refusals,
     plane,
     folder,
     session,
@@ -94,7 +106,10 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
   };
 }
 
-/** Returns its text. Text that starts with `busy` fails twice first, and held text waits for its release. */
+/**
+ * Returns its text. Text that starts with `busy` fails twice first, with `throw` or `quota` always fails, and with
+ * `slow` takes 100 ms. Held text waits for its release.
+ */
 function recordingEndpoint() {
   const calls: { text: string; requestId: string; from: string; at: number; signal: AbortSignal }[] = [];
   const held = new Map<string, Promise<void>>();
@@ -109,6 +124,10 @@ function recordingEndpoint() {
         outcome: text.endsWith("?") ? Outcome.Unknown : Outcome.NotExecuted,
       });
     }
+    if (text.startsWith("throw")) throw new Error(text);
+    if (text.startsWith("quota"))
+      throw new CotalError(ErrorCode.ResourceExhausted, "over quota", { outcome: Outcome.NotExecuted });
+    if (text.startsWith("slow")) await pause(100);
     if (held.has(text)) await Promise.race([held.get(text), once(signal, "abort")]);
     return { text };
   };
