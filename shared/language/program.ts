@@ -11,6 +11,7 @@ import { builtinCalled } from "./syntax/async.ts";
 import { Bindings } from "./syntax/bindings.ts";
 import { checkBranches } from "./syntax/branches.ts";
 import type { CallChecker } from "./syntax/calls.ts";
+import { warnOfDifferences } from "./syntax/differences.ts";
 import { link } from "./syntax/modules.ts";
 import { NameChecker } from "./syntax/names.ts";
 import { lowerPromises } from "./syntax/promises.ts";
@@ -52,13 +53,14 @@ function analyse(source: string, standard: boolean, problems: Problem[]): Valida
   const reporter = { error: reporting("error"), warning: reporting("warning") };
   const tree = link(source, standard, problems, reporter);
   if (tree === undefined) return undefined;
-  if (!standard) lowerPromises(new Bindings(tree), reporter.error);
+  const scopes = standard ? [] : lowerPromises(new Bindings(tree), reporter.error);
   const bindings = new Bindings(tree);
   const builtins = standard ? STANDARD_BUILTINS : DEFAULT_BUILTINS;
   const checker: CallChecker = { ...reporter, standard, builtinCalled: (node) => builtinCalled(node, bindings) };
   const names = new NameChecker(bindings, builtins, checker);
   names.check();
-  checkBranches(bindings, checker);
+  checkBranches(bindings, scopes, checker);
+  if (!standard) warnOfDifferences(bindings, reporter.warning);
   return { tree, source, builtins, returnedInTry: names.returnedInTry };
 }
 

@@ -74,4 +74,12 @@ export const SYNTAX_CODES = {
     "a wait in a loop can miss messages that are posted while the loop does other work",
     'add `since: "start"` to its options to receive every message once, in order',
   ],
+  L2104: [
+    "the standard language gives another result here",
+    "no change is needed unless the program must also run in the standard language",
+  ],
+  L2105: [
+    "this handler hides a failure, so the run is shown as completed",
+    "`throw` the error again, or remove the handler",
+  ],
 } as const;

@@ -32,6 +32,19 @@ test("check reports each file, and fails if any has errors", async () => {
   expect(out.match(/ is valid\./g)).toHaveLength(4);
 });
 
+test("check counts warnings, and applies the standard language on request", async () => {
+  const file = join(folder, "ordinary.js");
+  writeFileSync(file, "if (cotal.input == null) cotal.input.contians(1);");
+  expect(await run("check", file)).toMatchObject({ code: 0, out: matching(/warning L4014.*has 1 warning/s) });
+  expect(await run("check", file, "--language", "2")).toMatchObject({ code: 1, out: matching(/error L1025/) });
+  expect(await run("check", file, "--language", "3")).toMatchObject({ code: 2 });
+});
+
+test("simulate runs TypeScript with imports", async () => {
+  const typed = join(ROOT, "test/vectors/workflows/imports.ts");
+  expect((await run("simulate", typed, "--defaults", "--input", '{"files":["a"]}')).out).toContain('Output: ["a"]');
+});
+
 test("F2.16 the review example loops until the review passes, on a virtual clock", async () => {
   const { code, items } = await run(
     "simulate",
@@ -78,7 +91,10 @@ test("the audit example reports the other paths when one fails", async () => {
 });
 
 test("the programs in the language reference run", async () => {
-  const simulations = await Promise.all(codeBlocks("js").map((source) => dryRun(compile(source), { defaults: true })));
+  const programs = codeBlocks("js").map((source) => compile(source));
+  expect(programs.flatMap(({ warnings }) => warnings)).toEqual([]);
+  // The examples of steps come first, and one of them never ends.
+  const simulations = await Promise.all(programs.slice(-2).map((program) => dryRun(program, { defaults: true })));
   expect(simulations).toMatchObject([{ result: { output: { safe: true } } }, { result: { output: true } }]);
 });
 

@@ -114,7 +114,8 @@ class Class extends Fn {
 }
 
 /** Returns a method or static member of the classes, for an instance or a class. */
-function inherited(lineage: readonly Class[], self: Value, key: Value): Value {
+function inherited(lineage: readonly Class[], self: Value, name: Value): Value {
+  const key = typeof name === "number" ? String(name) : name;
   if (typeof key !== "string") return undefined;
   if (!(self instanceof Class))
     return key === "constructor" ? lineage[0] : lineage.find(({ methods }) => methods.has(key))?.methods.get(key);
@@ -125,7 +126,7 @@ function inherited(lineage: readonly Class[], self: Value, key: Value): Value {
 function classMember(self: Value, key: Value): Value {
   if (self instanceof Class) return inherited(self.lineage, self, key);
   const type = classOf(self);
-  return type && typeof key === "string" && !Object.hasOwn(self as ValueRecord, key)
+  return type && isPrimitive(key) && !Object.hasOwn(self as ValueRecord, String(key))
     ? inherited(type.lineage, self, key)
     : undefined;
 }

@@ -37,7 +37,7 @@ function wasRefused(key: string, field: Field, value: Json): boolean {
 }
 
 export function parseArguments(callee: string, signature: Signature, args: Value[], context: Context): Arguments {
-  if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L3011", describeExtra(callee, signature));
+  if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L4016", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
   const addArgument = (key: string, field: Field, value: Value): void => {
     if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);

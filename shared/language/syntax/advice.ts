@@ -13,8 +13,8 @@ const GLOBALS = table({
   "Buffer URL URLSearchParams Intl TextEncoder TextDecoder atob btoa Bun Deno __dirname __filename": COMMAND,
   crypto: `use \`random()\` or \`run().id\` for an id that is not secret, or ${COMMAND}`,
   process:
-    "read settings from `cotal.input`, and `throw` to fail the run; a command that you run with `cotal.exec` reads its own secrets",
-  "require module exports": 'write `import { name } from "./file.js"` and `export`',
+    "`throw` to fail the run; for anything that needs the environment or a secret, declare a command and run it with `cotal.exec`",
+  "require module exports": `write \`import { name } from "./file.js"\` for your own files; instead of a package or a Node module, ${COMMAND}`,
   "setTimeout setImmediate queueMicrotask": "write `await sleep(milliseconds)`",
   "setInterval clearInterval": "use `waitUntil`, or a loop with `await sleep(milliseconds)`",
   "clearTimeout AbortController AbortSignal":

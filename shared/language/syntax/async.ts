@@ -1,4 +1,5 @@
 /** Decides which calls would return a promise in JavaScript, and whether the program waits for them. */
+import type { Program } from "acorn";
 import { STEP_SIGNATURES } from "../library/signatures.ts";
 import type { Bindings } from "./bindings.ts";
 import { type FunctionNode, type Node, isFunction, keyName } from "./tree.ts";
@@ -64,11 +65,9 @@ export function isInTry(node: Node, bindings: Bindings): boolean {
     .some((outer, index) => outer.type === "TryStatement" && path[index - 1] !== (outer.finalizer ?? outer.handler));
 }
 
-/** Whether nothing runs after a call, as with `main();` at the end of a file. The run waits for it, as Node does. */
-export function isLastStatement(call: Node, bindings: Bindings): boolean {
-  let [statement] = receiverOf(call, bindings);
-  if (statement?.type === "UnaryExpression" && statement.operator === "void") statement = bindings.parentOf(statement);
-  const program = statement?.type === "ExpressionStatement" ? bindings.parentOf(statement) : undefined;
-  if (program?.type !== "Program") return false;
-  return statement === program.body.findLast(({ type }) => type !== "FunctionDeclaration" && type !== "EmptyStatement");
+/** Returns the expression after which nothing runs, such as `main()` at the end of a file. As in Node, it needs no `await`. */
+export function finalExpression({ body }: Program): Node | undefined {
+  const last = body.findLast(({ type }) => type !== "FunctionDeclaration" && type !== "EmptyStatement");
+  const expression = last?.type === "ExpressionStatement" ? last.expression : undefined;
+  return expression?.type === "UnaryExpression" && expression.operator === "void" ? expression.argument : expression;
 }

@@ -2,11 +2,11 @@
  * Reports where concurrent branches differ from JavaScript: they cannot change what was created outside them (L2032),
  * and a scope cancels those that it no longer needs (L2101). The engine also refuses the writes that cannot be seen here.
  */
-import type * as ast from "acorn";
 import { INTRINSIC, builtinCalled, isInTry } from "./async.ts";
 import type { Binding, Bindings } from "./bindings.ts";
 import { type CallChecker, branchesOf, checkWorktrees } from "./calls.ts";
-import { COMBINATORS } from "./promises.ts";
+import { MUTATORS } from "./promise-lists.ts";
+import type { PromiseScope } from "./promises.ts";
 import {
   type FunctionNode,
   type Node,
@@ -19,8 +19,6 @@ import {
 } from "./tree.ts";
 
 const RELEASED_MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice"]);
-const MUTATORS =
-  /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|add|set|delete|clear|set(?:UTC)?(?:Time|FullYear|Month|Date|Hours|Minutes|Seconds|Milliseconds))$/;
 /** These return something that the receiver holds. */
 const ACCESSORS = new Set(["get", "at", "find", "findLast"]);
 const MAX_ALIASES = 8;
@@ -39,7 +37,7 @@ type Visit = {
   readonly origin: "promise" | "inline" | "named" | "indirect";
 };
 
-export function checkBranches(bindings: Bindings, checker: CallChecker): void {
+export function checkBranches(bindings: Bindings, scopes: readonly PromiseScope[], checker: CallChecker): void {
   const queue: Visit[] = [];
   const queued = new Map<Node, Set<string>>();
   const enqueue = (fn: Node | undefined, shared: readonly number[], origin: Visit["origin"]): void => {
@@ -59,16 +57,11 @@ export function checkBranches(bindings: Bindings, checker: CallChecker): void {
     if (name === undefined || call.type !== "CallExpression") continue;
     for (const branch of branchesOf(name, call))
       enqueue(bindings.definitionOf(branch), name === "fanOut" ? [0] : [], isFunction(branch) ? "inline" : "named");
-    const combinator = COMBINATORS.find((each) => INTRINSIC + each === name);
-    if (combinator === undefined) continue;
-    const sources = (call.arguments as ast.ArrayExpression[]).map(({ elements }) => elements as Node[]);
-    for (const source of sources) enqueue(bindings.definitionOf(source.at(-1) as Node), [0, 2], "promise");
-    // A callback runs in several branches.
-    checkWorktrees(
-      sources.flatMap(([first, callback]) => (callback ? [callback, callback] : [first as Node])),
-      checker,
-    );
-    checkCancellation(combinator, call, catches, bindings, checker);
+  }
+  for (const { name, call, branches, passed } of scopes) {
+    for (const branch of [...branches, ...passed]) enqueue(bindings.definitionOf(branch), [0, 2], "promise");
+    checkWorktrees(branches, checker);
+    checkCancellation(name, call, catches, bindings, checker);
   }
   const found = new Map<Node, { name: string; isError: boolean; fix: string | undefined }>();
   for (const visit of queue) {

@@ -25,7 +25,7 @@ export type CallChecker = Reporter & {
 };
 
 const STANDARD_NAME = "use 1 to 64 lower-case letters, digits and hyphens";
-const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRIPTOR_SIGNATURES }));
+export const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRIPTOR_SIGNATURES }));
 
 export const isStep = (name: string | undefined): boolean => name !== undefined && Object.hasOwn(STEP_SIGNATURES, name);
 
@@ -123,7 +123,7 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
   const extra = call.arguments[argumentCount(signature)];
   // Only a warning, because runs of earlier releases ignore the argument and must still compile.
   if (extra)
-    warning("L3011", extra, `${describeExtra(name, signature)}, so this call will fail`, "remove the argument");
+    warning("L4016", extra, `${describeExtra(name, signature)}, so this call will fail`, "remove the argument");
   const options = signature.options.size > 0 ? call.arguments[signature.params.length] : undefined;
   if (options?.type === "Literal" || options?.type === "TemplateLiteral") {
     return error("L3011", options, `the options of ${name} must be a record`);

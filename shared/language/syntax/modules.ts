@@ -19,6 +19,7 @@ import {
   declarationsOf,
   declaredBy,
   identifierAt,
+  isFunction,
   keyName,
   nodeAt,
   nodesIn,
@@ -127,11 +128,18 @@ function parseImported(imported: SourceFile, problems: Problem[]): ast.Program |
 }
 
 /** Nothing calls what the main file exports, so a workflow written that way would complete without doing its work. */
-function checkMain({ body }: ast.Program, { error }: Reporter): void {
-  const exported = body.find((node) => node.type === "ExportDefaultDeclaration");
+function checkMain(tree: ast.Program, { error }: Reporter): void {
+  const callsNothing = !nodesIn(tree, (node) => !isFunction(node)).some(({ type }) => type === "CallExpression");
+  const exported = tree.body.find(
+    (node) =>
+      node.type === "ExportDefaultDeclaration" ||
+      (callsNothing &&
+        declaredBy(node).some(({ value }) => isFunction(value)) &&
+        node.type === "ExportNamedDeclaration"),
+  );
   if (exported === undefined) return;
-  const fix = "remove `export default`, and call the function: `cotal.output(await main(cotal.input))`";
-  error("L1020", exported, "nothing uses the default export of a workflow's main file", fix);
+  const fix = "remove the export, and call the function: `cotal.output(await main(cotal.input))`";
+  error("L1020", exported, "nothing calls what a workflow's main file exports", fix);
 }
 
 function findExports(module: Module): void {

@@ -8,13 +8,13 @@ import {
   INTRINSIC,
   asynchronyOf,
   builtinCalled,
+  finalExpression,
   isInTry,
-  isLastStatement,
   receiverOf,
 } from "./async.ts";
 import type { Bindings } from "./bindings.ts";
-import { type CallChecker, checkCall, hasKnownKeys, optionOf } from "./calls.ts";
-import { type Node, declarationsOf, isFunction, keyName, positionOf, writtenBy, writtenName } from "./tree.ts";
+import { type CallChecker, SIGNATURES, checkCall, hasKnownKeys, optionOf } from "./calls.ts";
+import { type Node, declarationsOf, isFunction, keyName, nodesIn, positionOf, writtenBy, writtenName } from "./tree.ts";
 
 const LOOPS = new Set(["ForStatement", "ForOfStatement", "ForInStatement", "WhileStatement", "DoWhileStatement"]);
 const CALLBACK_METHODS = /^(?:map|flatMap|forEach|filter|some|every|reduce|find(?:Last)?(?:Index)?|from)$/;
@@ -25,14 +25,19 @@ export class NameChecker {
   readonly #bindings: Bindings;
   readonly #builtins: ReadonlyMap<string, Value>;
   readonly #checker: CallChecker;
+  readonly #final: Node | undefined;
+  /** Whether a loop calls the function, by the name in its declaration. */
+  readonly #calledInLoop = new Map<Node, boolean>();
 
   constructor(bindings: Bindings, builtins: ReadonlyMap<string, Value>, checker: CallChecker) {
     this.#bindings = bindings;
     this.#builtins = builtins;
     this.#checker = checker;
+    this.#final = finalExpression(bindings.nodes[0] as ast.Program);
   }
 
   check(): void {
+    this.#checkFinalCatch();
     for (const node of this.#bindings.nodes) {
       for (const { id } of this.#checker.standard ? declarationsOf(node) : [])
         if (this.#builtins.has(id.name)) this.#checker.error("L2002", id, `\`${id.name}\` is a built-in name`);
@@ -142,7 +147,7 @@ export class NameChecker {
     const target = this.#builtins.get(builtin);
     const limit = (target instanceof Fn && target.traits?.maxArguments) || Infinity;
     const extra = node.arguments[limit];
-    if (extra && extra.type !== "SpreadElement")
+    if (extra && !SIGNATURES.has(builtin) && extra.type !== "SpreadElement")
       this.#checker.warning(
         "L4016",
         extra,
@@ -165,7 +170,7 @@ export class NameChecker {
       this.returnedInTry.add(node);
       if (!standard)
         warning("L2013", node, "as in JavaScript, `try` does not see this call fail", "write `return await`");
-    } else if (standard || !isLastStatement(node, this.#bindings)) {
+    } else if (standard || operand !== this.#final) {
       if (asynchrony === "likely")
         warning("L2013", node, "this call is not awaited, but unlike JavaScript the workflow waits for it here");
       else
@@ -176,6 +181,17 @@ export class NameChecker {
           standard ? "add `await`; to run steps concurrently, use `parallel` or `fanOut`" : undefined,
         );
     }
+  }
+
+  /** After `main().catch(console.error)`, a run whose work has failed would be shown as completed. */
+  #checkFinalCatch(): void {
+    const call = this.#final?.type === "AwaitExpression" ? this.#final.argument : this.#final;
+    if (call?.type !== "CallExpression" || builtinCalled(call, this.#bindings) !== `${INTRINSIC}then`) return;
+    const [, , handler] = call.arguments;
+    const reports = (node: Node): boolean =>
+      node.type === "ThrowStatement" || builtinCalled(node, this.#bindings) === "output";
+    if (handler && !nodesIn(this.#bindings.definitionOf(handler) ?? handler).some(reports))
+      this.#checker.warning("L2105", handler);
   }
 
   #checkCallback({ callee, arguments: args }: ast.CallExpression): void {
@@ -195,7 +211,8 @@ export class NameChecker {
     const fn = this.#bindings.functionOf(node);
     const declaration = fn?.type === "FunctionDeclaration" ? fn : fn && this.#bindings.parentOf(fn);
     const id = declaration && "id" in declaration ? declaration.id : undefined;
-    if (isInLoop(node) || (id && this.#bindings.of(id)?.references.some(isInLoop)))
-      this.#checker.warning("L2103", node);
+    if (id && !this.#calledInLoop.has(id))
+      this.#calledInLoop.set(id, this.#bindings.of(id)?.references.some(isInLoop) ?? false);
+    if (isInLoop(node) || (id && this.#calledInLoop.get(id))) this.#checker.warning("L2103", node);
   }
 }

@@ -12,23 +12,40 @@
 import type * as ast from "acorn";
 import { INTRINSIC, asynchronyOf } from "./async.ts";
 import type { Binding, Bindings } from "./bindings.ts";
+import { type Source, callersOf, moveDeclarations, pushedExpressions, sourcesOf } from "./promise-lists.ts";
 import {
   type Node,
   type Report,
-  declarationsOf,
   identifierAt,
   isFunction,
   keyName,
   nodeAt,
   nodesIn,
   replaceNode,
+  writtenName,
 } from "./tree.ts";
 
-export const COMBINATORS = ["all", "allSettled", "race", "any"];
+const COMBINATORS = ["all", "allSettled", "race", "any"];
 
 const ownCode = (node: Node): Node[] => (isFunction(node) ? [] : nodesIn(node, (inner) => !isFunction(inner)));
 
-export function lowerPromises(bindings: Bindings, error: Report): void {
+function isOptional(node: Node): boolean {
+  if (node.type !== "CallExpression" && node.type !== "MemberExpression") return false;
+  return node.optional || isOptional(node.type === "CallExpression" ? node.callee : node.object);
+}
+
+/** A call of `Promise.all` or a relative. */
+export type PromiseScope = {
+  readonly name: string;
+  readonly call: Node;
+  /** A function that runs in several branches is listed twice. */
+  readonly branches: readonly Node[];
+  /** The functions that callers pass to a parameter in the list. */
+  readonly passed: readonly Node[];
+};
+
+export function lowerPromises(bindings: Bindings, error: Report): PromiseScope[] {
+  const scopes: PromiseScope[] = [];
   const become = (node: Node, name: string, args: readonly Node[]): void =>
     replaceNode(node, {
       type: "CallExpression",
@@ -52,6 +69,16 @@ export function lowerPromises(bindings: Bindings, error: Report): void {
 
   const lowerCombinator = (call: ast.CallExpression, name: string): void => {
     const [list, extra] = call.arguments;
+    const pushed = list && !extra ? pushedExpressions(list, call, bindings) : undefined;
+    if (list && pushed) {
+      const branches = pushed.map((node) => {
+        const branch = defer({ ...node });
+        replaceNode(node, { type: "ArrayExpression", elements: [branch] });
+        return branch;
+      });
+      scopes.push({ name, call, branches, passed: [] });
+      return become(call, name, [nodeAt(list, { type: "SpreadElement", argument: list })]);
+    }
     const moved: Binding[] = [];
     const sources = list && !extra ? sourcesOf(list, bindings, moved) : undefined;
     if (sources === undefined) {
@@ -60,19 +87,41 @@ export function lowerPromises(bindings: Bindings, error: Report): void {
     }
     const stranded = moveDeclarations(moved, call, bindings);
     if (stranded) {
-      const message = `a promise is kept in a variable that is not used only by the \`Promise.${name}\` directly after it`;
-      return refuse(call, stranded.id, message, `write the call inside \`Promise.${name}(...)\``);
+      const message = `\`${writtenName(stranded.id)}\` may hold promises, so only \`Promise.${name}\` may use it, with no other work in between`;
+      const fix = `start the calls there: \`await Promise.${name}(items.map(async (item) => ...))\` or \`Promise.${name}([a(), b()])\``;
+      return refuse(call, stranded.id, message, fix);
     }
-    const elementsOf = (source: Source): Node[] => (source.length === 1 ? [defer(source[0])] : source);
+    const passed: Node[] = [];
+    const branchOf = (element: Node): Node => {
+      const binding = bindings.of(element);
+      if (element.type !== "Identifier" || !isFunction(binding?.owner)) return defer(element);
+      const callers = callersOf(binding, call, bindings);
+      if (callers) {
+        const { sites, index } = callers;
+        for (const site of sites)
+          passed.push((site.arguments[index] = defer(site.arguments[index] as Node) as ast.Expression));
+        return element;
+      }
+      if (name !== "all") {
+        const fix = "pass a function, as in `withTimeout(() => turn(...))`, and call it in this list";
+        error("L2011", element, "this parameter cannot hold a promise, because its call has already finished", fix);
+      }
+      return defer(element);
+    };
+    const lists = sources.map((source): Source => (source.length === 1 ? [branchOf(source[0])] : source));
+    const branches = lists.flatMap(([first, callback]) => (callback ? [callback, callback] : [first]));
+    scopes.push({ name, call, branches, passed });
     become(
       call,
       name,
-      sources.map((source) => nodeAt(source[0], { type: "ArrayExpression", elements: elementsOf(source) })),
+      lists.map((elements) => nodeAt(elements[0], { type: "ArrayExpression", elements })),
     );
   };
 
   const lowerChain = (call: ast.CallExpression, { object }: ast.MemberExpression, method: string | undefined): void => {
     if (object.type !== "CallExpression" || (method !== "then" && method !== "catch" && method !== "finally")) return;
+    // `?.` would also skip the handler.
+    if (isOptional(object)) return;
     // The result of an ordinary function may be a record with its own `catch` or `finally`.
     if (bindings.fields.has(method) && asynchronyOf(object, bindings) !== "certain") return;
     const skipped = method === "catch" ? [nodeAt(call, { type: "Literal", value: null })] : [];
@@ -107,99 +156,5 @@ export function lowerPromises(bindings: Bindings, error: Report): void {
   timers.forEach(lower);
   const calls = bindings.nodes.filter(({ type }) => type === "CallExpression").reverse();
   calls.sort((a, b) => a.end - b.end).forEach(lower);
-}
-
-/** One expression, or a list and the function to call for each of its items. */
-type Source = [expression: Node] | [list: Node, callback: Node];
-
-/** Returns undefined if the list has another form. Adds the constants that it had to look through to `moved`. */
-function sourcesOf(list: Node, bindings: Bindings, moved: Binding[]): Source[] | undefined {
-  const binding = bindings.of(list);
-  if (binding?.value && !moved.includes(binding)) {
-    // An empty array is filled later, with promises that have already run one after another.
-    if (binding.value.type === "ArrayExpression" && binding.value.elements.length === 0) return undefined;
-    moved.push(binding);
-    return sourcesOf(binding.value, bindings, moved);
-  }
-  if (list.type === "ArrayExpression") {
-    const parts = list.elements.map((element): Source[] | undefined => {
-      if (element === null) return [];
-      if (element.type === "SpreadElement") return sourcesOf(element.argument, bindings, moved);
-      const constant = bindings.of(element);
-      if (!constant?.value || !asynchronyOf(constant.value, bindings)) return [[element]];
-      moved.push(constant);
-      return [[constant.value]];
-    });
-    return parts.every((part) => part !== undefined) ? parts.flat() : undefined;
-  }
-  if (list.type !== "CallExpression" || list.arguments.some(({ type }) => type === "SpreadElement")) return undefined;
-  const { callee } = list;
-  const [first, second, third] = list.arguments;
-  if (bindings.globalName(callee) === "Array.from" && first && second && !third)
-    return [[nodeAt(list, { ...list, arguments: [first] }), second]];
-  if (bindings.globalName(callee) === "map" && first && second && !third) return [[first, second]];
-  return callee.type === "MemberExpression" && keyName(callee) === "map" && first && !second
-    ? [[callee.object, first]]
-    : undefined;
-}
-
-/**
- * Removes the declarations of constants whose values now start inside `call`. That keeps the program's meaning only if
- * nothing runs in between and nothing else uses them. Returns a constant for which this does not hold.
- */
-function moveDeclarations(constants: readonly Binding[], call: Node, bindings: Bindings): Binding | undefined {
-  const remaining = new Map(constants.map((binding) => [binding.id as Node, binding]));
-  const shared = constants.find(({ references }) => references.length > 1);
-  if (shared || remaining.size === 0) return shared;
-  const usesOwnName = (scope: Node): boolean => {
-    const names = new Set(declarationsOf(scope).map(({ id }) => id.name));
-    return constants.some(({ value }) =>
-      nodesIn(value as Node).some((node) => node.type === "Identifier" && names.has(node.name)),
-    );
-  };
-  for (let node = call, parent = bindings.parentOf(node); parent; node = parent, parent = bindings.parentOf(node)) {
-    if (parent.type === "Program" || parent.type === "BlockStatement" || parent.type === "SwitchCase") {
-      const statements: Node[] = parent.type === "SwitchCase" ? parent.consequent : parent.body;
-      for (const earlier of statements.slice(0, statements.indexOf(node)).reverse()) {
-        if (earlier.type === "FunctionDeclaration" || earlier.type === "EmptyStatement") continue;
-        const [only, other] = earlier.type === "VariableDeclaration" ? earlier.declarations : [];
-        if (only === undefined || other) return [...remaining.values()][0];
-        if (remaining.delete(only.id)) replaceNode(earlier, { type: "EmptyStatement" });
-        else if (only.init && only.init.type !== "Literal") return [...remaining.values()][0];
-        if (remaining.size === 0) return undefined;
-      }
-    }
-    if (!runsFirst(node, parent) || usesOwnName(parent)) break;
-  }
-  return [...remaining.values()][0];
-}
-
-/** Whether a node evaluates its child exactly once, before anything else that has an effect. */
-function runsFirst(child: Node, node: Node): boolean {
-  switch (node.type) {
-    case "AwaitExpression":
-    case "ExpressionStatement":
-    case "ReturnStatement":
-    case "BlockStatement":
-      return true;
-    case "VariableDeclarator":
-      return node.init === child;
-    case "VariableDeclaration":
-      return node.declarations[0] === child;
-    case "AssignmentExpression":
-      return node.operator === "=" && node.right === child && node.left.type !== "MemberExpression";
-    case "MemberExpression":
-      return node.object === child;
-    case "CallExpression":
-      return (
-        node.callee === child ||
-        (node.arguments[0] === child && !nodesIn(node.callee).some(({ type }) => type === "CallExpression"))
-      );
-    case "ForOfStatement":
-      return node.right === child;
-    case "TryStatement":
-      return node.block === child;
-    default:
-      return false;
-  }
+  return scopes;
 }

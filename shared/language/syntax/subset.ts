@@ -94,7 +94,8 @@ function checkExtension(node: Node, { parent, hasThis }: Context, error: Report)
   else if (node.type === "ClassDeclaration" || node.type === "ClassExpression") checkSubclass(node, error);
   else if (node.type === "Literal" && node.regex) checkRegExp(node, node.regex, error);
   else if (node.type === "StaticBlock") refuse("static blocks are", "move the statements below the class");
-  else if (/^(?:TS|Decorator)/.test(node.type))
+  else if ((node.type as string) === "TSEnumDeclaration") refuse("an enum with computed values is", "use a record");
+  else if (/^(?:TS|Decorator)/.test(node.type) && !parent?.type.startsWith("TS"))
     refuse("this TypeScript syntax is", "use records, functions and `import` instead of namespaces and decorators");
   else if (node.type === "MethodDefinition" || node.type === "PropertyDefinition") {
     const name = keyName(node);

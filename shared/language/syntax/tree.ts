@@ -22,10 +22,15 @@ export const START: Position = { line: 1, column: 0 };
 export const positionOf = (node: Node): Position => node.loc?.start ?? START;
 export const isFunction = (node: Node | null | undefined): node is FunctionNode => !!node && "params" in node;
 
+const isNode = (value: unknown): value is Node => typeof value === "object" && value !== null && "type" in value;
+
 export function childrenOf(node: Node): Node[] {
-  return (Object.values(node) as unknown[])
-    .flat()
-    .filter((value): value is Node => typeof value === "object" && value !== null && "type" in value);
+  const children: Node[] = [];
+  for (const value of Object.values(node) as unknown[]) {
+    if (isNode(value)) children.push(value);
+    else if (Array.isArray(value)) for (const item of value) if (isNode(item)) children.push(item);
+  }
+  return children;
 }
 
 /** Returns a node and everything in it, parents first. It does not look inside nodes that `enter` rejects. */

@@ -162,3 +162,83 @@ test.each([
 ])("a source that exceeds a limit is L1101: %s", (_name, source) => {
   expect(codesOf(source)).toEqual(["L1101"]);
 });
+
+test.each([
+  ["L2101?", "await Promise.race([f(1), f(2)]);"],
+  ["L2101?", "await Promise.any(xs.map(f));"],
+  ["L2101?", "try { await Promise.all(xs.map(f)); } catch {}"],
+  ["", "await Promise.all(xs.map(f));"],
+  ["L2032", "const out = []; await Promise.all(xs.map(async (x) => out.push(await f(x))));"],
+  ["L2032", "const out = new Map(); await Promise.allSettled(xs.map(async (x) => { out.set(x, 1); }));"],
+  ["L2032", "let n = 0; const count = () => n++; async function g() { count(); } await Promise.all([g(), g()]);"],
+  ["L2032", "await Promise.all(xs.map(async (x) => { x.done = true; }));"],
+  ["L2032", "const out = {}; const put = (r) => { delete r.a; }; await Promise.all(xs.map(async () => put(out)));"],
+  [
+    "L2032",
+    "const out = new Map(); await Promise.all(xs.map(async (x) => { const list = out.get(x); list.push(x); }));",
+  ],
+  ["L2032", "await Promise.all(xs.map(async (x) => cotal.output(x)));"],
+  ["L2032?", "class C { add() { this.n++; } } const c = new C(); await Promise.all(xs.map(async () => c.add()));"],
+  ["L2032?", "const out = new Set(); await fanOut(xs, (x) => out.add(x), { name: 'f' });"],
+  ["", "await Promise.all(xs.map(async ({ id, ...rest }) => { rest.a = [id]; rest.a.push(1); xs.slice().sort(); }));"],
+  ["L3022", "await Promise.all(xs.map(() => spawn('p', { worktree: 'w' })));"],
+  ["L2011", "await Promise.all(xs);"],
+  ["", "const jobs = []; for (const x of xs) jobs.push(f(x)); console.log(jobs.length); await Promise.all(jobs);"],
+  ["L2011 L2013", "const jobs = []; for (var i = 0; i < 2; i++) jobs.push(f(i)); await Promise.all(jobs);"],
+  ["L2011 L2013", "const jobs = []; for (const x of xs) { jobs.push(f(x)); await sleep(1); } await Promise.all(jobs);"],
+  ["L2011 L2013", "const jobs = []; jobs.push(f(1)); log(jobs); await Promise.all(jobs);"],
+  ["L2032", "const jobs = []; while (xs.length) jobs.push(f(xs.pop())); await Promise.all(jobs);"],
+  ["L2011 L2013 L2101?", "const limit = (p) => { log(1); return Promise.race([p, f(9)]); }; await limit(f(1));"],
+  ["L2032 L2101?", "let n; const limit = (p) => Promise.race([p, f(9)]); await limit(f(n++));"],
+  ["L2105?", "f(1).catch(console.error);"],
+  ["", "f(1).catch((error) => { throw error; });"],
+  ["L1020", "export async function main() { await f(1); }"],
+  ["L2104?", "map(xs, (x, index, all) => all);"],
+  ["L2011 L2102?", "const jobs = xs.map(f); log('started'); await Promise.all(jobs);"],
+  ["L2011 L2102?", "const jobs = xs.map(f); await Promise.all(jobs); log(jobs);"],
+  ["L2011 L2102?", "const jobs = xs.map(f); while (xs) await Promise.all(jobs);"],
+  ["L2011 L2102?", "const jobs = xs.map(f); try { await Promise.all(jobs); const xs = 1; } catch {}"],
+  ["L2011", "await Promise.all([await f(1), f(2)]);"],
+  ["L2011", "await new Promise((resolve) => resolve(1));"],
+  ["L2011", "Promise.withResolvers();"],
+  ["L2013", "const all = Promise.all([f(1)]); await all;"],
+  ["L2013", "f(1).catch(log); log(1);"],
+  ["L2013?", "const r = { async g() {} }; r.g(); log(1);"],
+  ["L2102?", "xs.forEach(async (x) => { await f(x); });"],
+  ["L2103?", "while (xs) await wait(message('c'));"],
+  ["L2103?", "const next = () => wait(message('c'), { timeout: '1m' }); for (;;) await next();"],
+  ["L4014?", "xs.contians(1);"],
+  ["", "const r = { own() {} }; r.own(); xs.optional?.(); xs.toSorted();"],
+  ["L2001", "Math.clamp(1);"],
+  ["L1007", "/(a)\\1/.test('aa');"],
+  ["L1019", "new f();"],
+  ["L1029", "class A extends Map {}"],
+  ["L1029", "class A extends Error { constructor() {} }"],
+  ["L1029", "class A { #a; }"],
+])("the default language reports %j for %s", (codes, source) => {
+  const found = codesOf(`const xs = cotal.input; async function f(x) { await sleep(x); }\n${source}`);
+  expect(found.sort().join(" ")).toBe(codes);
+});
+
+test.each([
+  "await fetch('https://example.com');",
+  "import { execSync } from 'node:child_process'; execSync('ls');",
+  "require('child_process');",
+  "process.env.TOKEN;",
+])("the advice for %s is a declared command", (source) => {
+  expect(check(source)).toMatchObject([{ severity: "error", fix: expect.stringContaining("`cotal.exec`") }]);
+});
+
+test("a diagnostic has the standard's fields", () => {
+  expect(check("await turn(1);", "x.js", "2").find(({ code }) => code === "L3012")).toMatchObject({
+    title: "this step needs a name",
+    cause: "turn needs `name`",
+    where: { file: "x.js", line: 1, column: 7, frame: expect.stringContaining("turn(1)") },
+    callee: "turn",
+  });
+});
+
+test("warnings cannot hide an error", () => {
+  const warnings = "cotal.input.nope(); await parallel([log]); await Promise.race([1]);\n".repeat(60);
+  expect(() => compile(`${warnings} missing;`)).toThrow("L2001");
+});
