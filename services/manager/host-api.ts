@@ -93,6 +93,8 @@ const OPERATIONS = {
   /** Both return `null` if the job has not ended yet. */
   job: [JobRequest.extend(Job.shape), JobOutcome.nullable()],
   cancelJob: [Job, JobOutcome.nullable()],
+  /** Returns `null` if this manager does not have the worktree. */
+  patch: [workspace.PatchArgs.extend({ owner: text }), workspace.PatchPart.nullable()],
   worktrees: [z.object({ owner: text }), z.array(workspace.WorktreeInfo)],
   removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree],
   /** Returns whether this manager has the worktree. */

@@ -15,6 +15,7 @@ export const SPAWNER_COMMANDS: readonly string[] = [
   "status",
   "models",
   "resolve-cwd",
+  "patch",
   "worktrees",
   "worktree-remove",
   "worktree-adopt",

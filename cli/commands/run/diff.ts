@@ -1,54 +1,62 @@
-/** `cotal run diff`: prints a run's change, which it reads from the Git repository on this machine. */
+/** `cotal run diff`: prints a run's change. */
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
+import { agentsOf } from "../../../shared/client/agents/agents.ts";
 import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import { Change } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Session } from "../../../shared/client/session/types.ts";
+import { Change, GIT_DIFF } from "../../../shared/protocol/api/workspace-contract.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { localWorkspace } from "../../connection/project-notices.ts";
 import type { Target } from "../../connection/target.ts";
 import { colourDiff } from "../../output/diff.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withRuns } from "./connect.ts";
 
-const MAX_DIFF_MIB = 128;
-/** Overrides the user's settings that would hide a part of the change, or keep it from being applied. */
-const DIFF = ["diff", "--no-color", "--no-ext-diff", "--no-textconv", "--no-relative", "--ignore-submodules=none"];
-const PREFIXES = ["--src-prefix=a/", "--dst-prefix=b/"];
+type Source = { readonly target: Target; readonly session: Session | undefined };
+
+const MAX_DIFF_BYTES = 128 * 2 ** 20;
 
 export function registerDiff(run: Command): void {
   const command = run.command("diff <run>").description("Print the latest change in each of a run's worktrees.");
   handle(command, diff);
 }
 
-/** Throws if the repository on this machine lacks the commits. */
-export function readDiff(target: Target, { base, commit, branch }: Change, ...options: string[]): Buffer {
-  const { status, stdout, stderr, error } = spawnSync("git", [...DIFF, ...PREFIXES, ...options, base, commit, "--"], {
-    cwd: localWorkspace(target) ?? ".",
-    maxBuffer: MAX_DIFF_MIB * 2 ** 20,
-  });
-  if (status === 0) return stdout;
-  const isTooLarge = error !== undefined && "code" in error && error.code === "ENOBUFS";
-  const why = isTooLarge ? `it exceeds ${MAX_DIFF_MIB} MiB` : (error?.message ?? stderr.toString().split("\n")[0]);
-  throw notExecuted(
-    ErrorCode.FailedPrecondition,
-    `cannot show the change on ${branch} here: ${why}`,
-    `run git diff ${base} ${commit} in the manager's workspace`,
-  );
+/** Reads from the repository on this machine if it has the commits, and otherwise from the worktree's manager. */
+export async function readDiff({ target, session }: Source, change: Change, ...options: string[]): Promise<Buffer> {
+  const { base, commit, branch } = change;
+  const cwd = localWorkspace(target) ?? ".";
+  const local = spawnSync("git", [...GIT_DIFF, ...options, base, commit, "--"], { cwd, maxBuffer: MAX_DIFF_BYTES });
+  if (local.status === 0) return local.stdout;
+  const parts: string[] = [];
+  try {
+    if (session === undefined) throw notExecuted(ErrorCode.PermissionDenied, "you are not signed in");
+    for await (const part of agentsOf(session).patch(change)) parts.push(part);
+  } catch (thrown) {
+    const message = `cannot show the change on ${branch}: ${toCotalError(thrown).message}`;
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      message,
+      `run git diff ${base} ${commit} in the manager's workspace`,
+    );
+  }
+  return Buffer.from(parts.join(""));
 }
 
-async function diff(invocation: Invocation<object>, runId = ""): Promise<void> {
+function diff(invocation: Invocation<object>, runId = ""): Promise<void> {
   const { out } = invocation;
-  const target = invocation.target();
-  const { steps } = await withRuns(invocation, (runs) => readAllSteps(runs, runId));
-  const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
-  if (changes.length === 0) {
-    const next = `see its steps with cotal run show ${runId}`;
-    throw notExecuted(ErrorCode.NotFound, `run ${runId} has not recorded a change`, next);
-  }
-  for (const change of new Map(changes.map((each) => [each.worktree, each])).values()) {
-    if (change.files.length === 0) out.note(`The worktree ${change.worktree} has no changes.`);
-    if (out.json) out.item({ kind: "change", ...change, diff: readDiff(target, change).toString() });
-    else if (process.stdout.isTTY) out.lines(colourDiff(out, readDiff(target, change).toString().trimEnd()));
-    else process.stdout.write(readDiff(target, change, "--binary"));
-  }
+  return withRuns(invocation, async (runs, _caller, session) => {
+    const { steps } = await readAllSteps(runs, runId);
+    const changes = steps.flatMap(({ kind, result }) => (kind === "diff" && Change.safeParse(result).data) || []);
+    if (changes.length === 0) {
+      const next = `see its steps with cotal run show ${runId}`;
+      throw notExecuted(ErrorCode.NotFound, `run ${runId} has not recorded a change`, next);
+    }
+    const isPiped = !out.json && !process.stdout.isTTY;
+    for (const change of new Map(changes.map((each) => [each.worktree, each])).values()) {
+      if (change.files.length === 0) out.note(`The worktree ${change.worktree} has no changes.`);
+      const bytes = await readDiff({ target: invocation.target(), session }, change, ...(isPiped ? ["--binary"] : []));
+      if (isPiped) process.stdout.write(bytes);
+      else out.item({ kind: "change", ...change, diff: bytes.toString() }, colourDiff(out, bytes.toString().trimEnd()));
+    }
+  });
 }

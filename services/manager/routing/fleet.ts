@@ -46,6 +46,7 @@ const WAITING_OPERATIONS: readonly Operation[] = [
   "attach",
   "job",
   "cancelJob",
+  "patch",
   "removeWorktree",
 ];
 

@@ -38,6 +38,14 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     exec: async (args, action) => ExecResult.parse(await perform(context, { kind: "exec", args }, action)),
     diff: async (args, action) => Change.parse(await perform(context, { kind: "diff", args }, action)),
     land: async (args, action) => LandResult.parse(await perform(context, { kind: "land", args }, action)),
+    patch: async (args, { caller }) => {
+      await assertNotAgent(context, caller, "read the diff of a worktree");
+      const { owner } = caller.principal;
+      const { answers, failures } = await fleet.gather("patch", { ...args, owner }, { owner });
+      const part = answers.find(({ result }) => result !== null)?.result ?? undefined;
+      if (part === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(args.change);
+      return part;
+    },
     worktrees: async (_args, { caller: { principal } }) => {
       const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner }, principal);
       const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);

@@ -1,5 +1,10 @@
 /** Commits the work in a worktree, and describes it as a change. */
-import type { Change } from "../../../shared/protocol/api/workspace-contract.ts";
+import {
+  type Change,
+  GIT_DIFF,
+  type PatchArgs,
+  type PatchPart,
+} from "../../../shared/protocol/api/workspace-contract.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { Git } from "./git.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
@@ -8,6 +13,18 @@ import type { Worktrees } from "./worktrees.ts";
 /** A list of paths must fit in the result of a goal, and in the arguments of a later step. */
 const MAX_PATHS = 1000;
 const MAX_PATH_BYTES = 100_000;
+
+/** As JSON, a character takes up to six bytes of a reply. */
+const PATCH_CHARACTERS = 40_000;
+
+export async function readPatch(git: Git, repository: string, { change, offset = 0 }: PatchArgs): Promise<PatchPart> {
+  const all = await git.run(repository, [...GIT_DIFF, change.base, change.commit, "--"]);
+  const limit = offset + PATCH_CHARACTERS;
+  if (all.length <= limit) return { text: all === "" ? "" : `${all.slice(offset).toWellFormed()}\n` };
+  // Keep both halves of a surrogate pair in one part.
+  const next = (all.codePointAt(limit - 1) ?? 0) > 0xffff ? limit - 1 : limit;
+  return { text: all.slice(offset, next).toWellFormed(), next };
+}
 
 /** Returns as many of the first paths as fit in a result. */
 export function fitPaths(paths: readonly string[]): string[] {

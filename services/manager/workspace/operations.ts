@@ -14,7 +14,7 @@ import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../h
 import type { HostContext } from "../host/context.ts";
 import { REPAIR_MS, repeat } from "../host/maintenance.ts";
 import { commandDirectory } from "./checkouts.ts";
-import { diff } from "./diff.ts";
+import { diff, readPatch } from "./diff.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./land.ts";
 import type { Worktree, WorktreeRecord } from "./worktree-records.ts";
@@ -23,7 +23,10 @@ type Context = Pick<
   HostContext,
   "worktrees" | "jobs" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
 >;
-type Operations = Pick<HostApi, "offerJob" | "job" | "cancelJob" | "worktrees" | "removeWorktree" | "adoptWorktree">;
+type Operations = Pick<
+  HostApi,
+  "offerJob" | "job" | "cancelJob" | "patch" | "worktrees" | "removeWorktree" | "adoptWorktree"
+>;
 
 /** Also starts the workspace's clean-up. `hasRun` says whether this manager has agents of a workflow run. */
 export function workspaceOperations(context: Context, hasRun: (run: string) => boolean): Operations {
@@ -48,6 +51,10 @@ export function workspaceOperations(context: Context, hasRun: (run: string) => b
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
       ),
     cancelJob: ({ jobId }) => jobs.cancel(jobId),
+    patch: ({ owner, ...args }) => {
+      const record = findRecord(context, owner, args.change);
+      return record === undefined ? null : readPatch(worktrees.tools.git, record.repository, args);
+    },
     worktrees: ({ owner }) =>
       worktrees.records
         .all()

@@ -59,6 +59,15 @@ export function agentsOf(session: Transport): Agents {
       workspace.Change.parse(await runAction("diff", checked(workspace.DiffArgs, args), options)),
     land: async (args, options) =>
       workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
+    async *patch(change) {
+      let offset: number | undefined = 0;
+      while (offset !== undefined) {
+        const args: workspace.PatchArgs = checked(workspace.PatchArgs, { change, offset });
+        const { text, next } = await request("patch", args, workspace.PatchPart);
+        yield text;
+        offset = next;
+      }
+    },
     worktrees: () => request("worktrees", {}, workspace.WorktreesAnswer),
     removeWorktree: async ({ worktree, run }) =>
       request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),

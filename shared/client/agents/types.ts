@@ -48,6 +48,8 @@ export type Agents = {
   readonly exec: (args: workspace.ExecArgs, options?: AgentGoalOptions) => Promise<workspace.ExecResult>;
   /** Commits what is uncommitted in a worktree, and describes all its work that has not landed. */
   readonly diff: (args: workspace.DiffArgs, options?: AgentGoalOptions) => Promise<workspace.Change>;
+  /** Yields the unified diff of a result of `diff`, in parts. Binary files are only named. */
+  readonly patch: (change: workspace.ChangeRef) => AsyncIterable<string>;
   /** Lands a result of `diff`, once, on the branch that its worktree started from. */
   readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
   /** Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. */

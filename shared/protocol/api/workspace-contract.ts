@@ -71,6 +71,26 @@ export const Change = ChangeRef.extend({
 });
 export type Change = z.infer<typeof Change>;
 
+/** The options of Git that print a change whole and applicable, whatever the repository's and the user's settings. */
+export const GIT_DIFF = [
+  "diff",
+  "--no-color",
+  "--no-ext-diff",
+  "--no-textconv",
+  "--no-relative",
+  "--ignore-submodules=none",
+  "--src-prefix=a/",
+  "--dst-prefix=b/",
+] as const;
+
+/** Selects the part of a change's unified diff that begins at `offset`. */
+export const PatchArgs = z.strictObject({ change: ChangeRef, offset: count.optional() });
+export type PatchArgs = z.infer<typeof PatchArgs>;
+
+/** A part of a diff. `next` is the `offset` of the following part, and absent after the last. */
+export const PatchPart = z.object({ text: z.string(), next: count.optional() });
+export type PatchPart = z.infer<typeof PatchPart>;
+
 /** The argument of `Agents.land`. */
 export const LandArgs = z.strictObject({
   change: ChangeRef,
@@ -141,6 +161,7 @@ export const WORKSPACE_CLUSTER = defineCluster({
     { name: "exec", ...action, input: ExecArgs, output: ExecResult },
     { name: "diff", ...action, input: DiffArgs, output: Change },
     { name: "land", ...action, input: LandArgs, output: LandResult },
+    { name: "patch", class: "ephemeral", effect: "read", input: PatchArgs, output: PatchPart },
     { name: "worktrees", class: "ephemeral", effect: "read", input: NoArgs, output: WorktreesAnswer },
     { name: "worktree-remove", ...write, input: WorktreeRef, output: RemovedWorktree },
     { name: "worktree-adopt", ...write, input: AdoptArgs, output: NoArgs },

@@ -49,13 +49,13 @@ test(
     // The worktree does not exist, so `not-found` shows that a request was allowed.
     const worktree = { worktree: "missing", run };
     const change = { worktree: "missing", base: "0".repeat(40), commit: "1".repeat(40) };
-    const uses = { diff: worktree, land: { change }, "worktree-remove": worktree };
+    const uses = { diff: worktree, land: { change }, patch: { change }, "worktree-remove": worktree };
     for (const [runs, outcome] of [
       [runsOf(lead), "permission-denied"],
       [space.runs, "not-found"],
     ] as const) {
       const { runId } = await runs.start({ source, input: uses });
-      expect(await runs.result(runId)).toMatchObject({ output: [outcome, outcome, outcome] });
+      expect(await runs.result(runId)).toMatchObject({ output: [outcome, outcome, outcome, outcome] });
     }
   },
 );

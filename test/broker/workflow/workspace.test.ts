@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type LandResult, agentsOf } from "../../../shared/client/agents/index.ts";
+import { type Change, type LandResult, agentsOf } from "../../../shared/client/agents/index.ts";
 import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
 import { type Runs, runsOf } from "../../../shared/client/runs/index.ts";
 import { identify, isAlive } from "../../../shared/daemon/process-identity.ts";
@@ -187,6 +187,17 @@ test("unlanded work is listed and removed only by its owner", { timeout: 120_000
     { branch, commit },
   ]);
   expect(await worktreesOf(runId)).toEqual([]);
+});
+
+test("a change's diff comes from its manager, whole, and only to its owner", { timeout: 120_000 }, async () => {
+  const source = `await cotal.exec("write", { name: "write", worktree: "big", args: ["big.txt"], input: "😀".repeat(30000) });
+    cotal.output(await cotal.diff("big", { name: "change" }));`;
+  const change = (await runs.result((await runs.start({ source })).runId)).output as Change;
+  const parts = await Array.fromAsync(space.agents.patch(change));
+  expect(parts).toHaveLength(2);
+  expect(parts.join("")).toBe(`${git(space.workspace, "diff", change.base, change.commit)}\n`);
+  const stranger = agentsOf(await space.openStranger("reader", "spawn"));
+  await expect(Array.fromAsync(stranger.patch(change))).rejects.toMatchObject({ code: "not-found" });
 });
 
 test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
