@@ -15,7 +15,7 @@ import type { Output } from "../output/output.ts";
 import { indented, oneLine, table } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 import { type AgentOptions, checkAgents, chooseAgents, installAgent } from "./do/agents.ts";
-import { requireBranch, warnOfUncommittedWork } from "./do/checkout.ts";
+import { requireBranch, warnOfCheckout } from "./do/checkout.ts";
 import { startSpace } from "./do/start-space.ts";
 import { chooseTestCommand } from "./do/test-command.ts";
 import { withProjectRuns } from "./run/connect.ts";
@@ -88,7 +88,7 @@ async function doTask(invocation: Invocation<DoOptions>, text = ""): Promise<Exi
       commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
       pr: options.pr === true,
     };
-    if (local !== undefined) warnOfUncommittedWork(out, local);
+    if (local !== undefined) warnOfCheckout(out, local, input.pr);
     const started = await runs.start({ source: workflow.source, name: WORKFLOW, input });
     const plan = [
       ["coder", coder.label],
@@ -131,7 +131,7 @@ function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   } else printRun(out, run);
   out.note(
     `See its steps with: cotal run show ${run.runId}`,
-    "Work that has not landed is kept. List it with: cotal run worktree list",
+    "Any work that has not landed is kept. List it with: cotal run worktree list",
   );
   return Exit.Refused;
 }

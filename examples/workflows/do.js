@@ -22,17 +22,25 @@ function endOf(text, length) {
 // Ends a round. `problem` is for you, and `advice` is for the coder.
 const retry = (problem, advice) => ({ problem, advice });
 
-async function land(change) {
+async function tryToLand(change) {
   const checking = check === null ? {} : { check };
+  try {
+    return await cotal.land(change, { name: "land", ...(pr ? { via: "pr" } : checking) });
+  } catch (error) {
+    return { landed: false, reason: "error", detail: error.message };
+  }
+}
+
+// Asks you to remove any obstacle that the coder cannot, such as uncommitted work or a missing sign-in of gh.
+async function land(change) {
   while (true) {
-    const result = await cotal.land(change, { name: "land", ...(pr ? { via: "pr" } : checking) });
-    if (result.reason !== "dirty-checkout") {
+    const result = await tryToLand(change);
+    if (!["dirty-checkout", "no-base", "base-moved", "error"].includes(result.reason)) {
       return result;
     }
     const files = endOf((result.conflicts ?? []).join("\n"), 1000);
-    const question = `Not landed: ${result.detail}\n${files}\nPut that work aside or finish it. Try again?`;
-    const again = await checkpoint("try-again", question);
-    if (!again.value.approved) {
+    const again = await checkpoint("try-again", `Landing failed: ${result.detail}\n${files}\nFix that first. Try again?`);
+    if (again.value.approved !== true) {
       return result;
     }
   }
@@ -79,7 +87,7 @@ async function playRound(agents, prompt, description) {
   const verdict = `Tests: ${testResult}\nReview: approved. ${endOf(review.feedback, 2000)}`;
   const question = pr ? "Open a pull request for this change?" : "Land this change?";
   const decision = await checkpoint("accept", `${question}\n${verdict}`, { change });
-  if (!decision.value.approved) {
+  if (decision.value.approved !== true) {
     assert((decision.note ?? "").trim() !== "", "you declined the change");
     return retry("the change was declined with a note", decision.note);
   }

@@ -161,8 +161,24 @@ test("do uses the project's workflow, personas and test command", async () => {
   const output = items().at(-1)?.["output"] as Record<string, string>;
   expect([code, output]).toMatchObject([1, { task: "Anything", check: "test", checkLabel: "make check" }]);
   expect((await cotal("persona", "show", String(output["reviewer"]))).out).toContain("Be brief.");
+  expect((await cotal("persona", "list")).out).toMatch(/^(?![^]*do-reviewer)[^]*mine/);
   expect(await cotal("do", "Anything", "--coder", "../mine")).toMatchObject({ code: 2 });
   expect(await cotal("do", "Anything", "--coder", "nobody")).toMatchObject({ code: 2 });
+});
+
+test("do warns of what a pull request or a commit lacks, and prefers an agent that is signed in", async () => {
+  for (const program of ["gemini", "codex-acp"]) writeFileSync(join(bin, program), "", { mode: 0o755 });
+  onTestFinished(() => ["gemini", "codex-acp"].forEach((program) => rmSync(join(bin, program))));
+  const noIdentity = {
+    GIT_CONFIG_COUNT: "1",
+    GIT_CONFIG_KEY_0: "user.name",
+    GIT_CONFIG_VALUE_0: "",
+    GIT_AUTHOR_NAME: "",
+  };
+  const keys = { OPENAI_API_KEY: "unused", GEMINI_API_KEY: "", GOOGLE_API_KEY: "" };
+  const { out, err } = await cli(["do", "Anything", "--pr"], { cwd, env: { ...env, ...noIdentity, ...keys } });
+  expect(out).toMatch(/coder +codex\n +reviewer +codex/);
+  expect(err).toMatch(/Git has no identity[^]*--pr needs gh[^]*not on a remote/);
 });
 
 test("do says what to install if an agent lacks its adapter, and needs a repository", async () => {

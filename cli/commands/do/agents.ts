@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { runningPlane } from "../../../launcher/plane-record.ts";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { groupFindings } from "../../../services/manager/personas/launch-check.ts";
+import { SIGN_IN_CHECKS } from "../../../services/manager/personas/sign-in.ts";
 import { isOnPath } from "../../../services/manager/runner/command.ts";
 import { PROGRAMS, type Program, installCommand } from "../../../services/manager/runner/programs.ts";
 import { EDIT_OPTION } from "../../../services/manager/runner/scripted/script.ts";
@@ -53,15 +54,17 @@ export const personaDirectory = ({ state, space }: Target, project: string): str
 export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
   // This machine's programs say nothing about those of another manager.
   if (!isLocal) return { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
-  const having = (command: "program" | "vendorCommand"): string[] =>
+  const having = (command: "program" | "vendorCommand"): (typeof PRESETS)[number][] =>
     PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
-  const installed = having("program");
+  const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
+  const signedIn = having("program").filter((name) => SIGN_IN_CHECKS[name]?.(signIn) !== "missing");
+  const installed = signedIn.length > 0 ? signedIn : having("program");
   const coder = given.coder ?? installed.find((name) => name !== given.reviewer) ?? installed[0];
   if (coder !== undefined) {
     const other = coder === "scripted" ? undefined : installed.find((name) => name !== coder);
-    const second = having("vendorCommand").find((name) => name !== coder);
+    const second = having("vendorCommand").find((name) => name !== coder && !having("program").includes(name));
     const adapter = programOf(second);
-    if ((given.reviewer ?? other) === undefined && installed.includes(coder) && adapter !== undefined) {
+    if ((given.reviewer ?? other) === undefined && installed.some((name) => name === coder) && adapter !== undefined) {
       out.note(`To have ${second} review instead, run: ${installCommand(adapter).join(" ")}`);
     }
     return { coder, reviewer: given.reviewer ?? other ?? coder };

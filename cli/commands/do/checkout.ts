@@ -1,6 +1,7 @@
 /** Checks the Git checkout that `cotal do` starts from. It changes nothing there. */
 import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
+import { isOnPath } from "../../../services/manager/runner/command.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { warn } from "../../connection/project-notices.ts";
 import type { Output } from "../../output/output.ts";
@@ -20,9 +21,18 @@ export function requireBranch(directory: string): string {
   return branch;
 }
 
-export function warnOfUncommittedWork(out: Output, directory: string): void {
-  if (git(directory, "status", "--porcelain", "--", ".", ":!.cotal", ":!cotal.yaml", ":!do.js", ":!review.js") === "") {
-    return;
-  }
-  warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
+/** Warns before the work starts of what would surprise the user at its end. */
+export function warnOfCheckout(out: Output, directory: string, isPullRequest: boolean): void {
+  if (git(directory, "status", "--porcelain", "--", ".", ":!.cotal", ":!cotal.yaml", ":!do.js", ":!review.js") !== "")
+    warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
+  if (git(directory, "var", "GIT_AUTHOR_IDENT") === "")
+    warn(
+      out,
+      "Git has no identity, so the author will be Cotal <agent@cotal.invalid>",
+      "set user.name and user.email with git config",
+    );
+  if (!isPullRequest) return;
+  if (!isOnPath("gh", process.env)) warn(out, "--pr needs gh, which was not found", "install it and sign in");
+  if (git(directory, "branch", "--remotes", "--contains", "HEAD") === "")
+    warn(out, "your last commit is not on a remote, so no pull request can be opened yet", "push this branch");
 }

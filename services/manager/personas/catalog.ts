@@ -31,6 +31,8 @@ export type CatalogHost = { readonly workspace: string; readonly homes?: string 
 
 /** Starts the name of a copy that `cotal team up` stores only to have it checked. Listings leave such copies out. */
 export const CANDIDATE_PREFIX = "_candidate_";
+/** The copies that `cotal do` stores for its runs. Listings leave these out too. */
+const DO_COPY = /^do-(?:coder|reviewer)-[0-9a-f]{8}$/;
 const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
 /** If two `directories` have a file of the same name, the first one that the owner may use wins. */
@@ -49,8 +51,9 @@ export function createCatalog(
     }));
     const entries = [...directories.flatMap(filesIn), ...defined].filter(
       (entry) =>
-        (wanted === undefined ? !entry.name.startsWith(CANDIDATE_PREFIX) : entry.name === wanted) &&
-        describe(entry, owner, false) !== undefined,
+        (wanted === undefined
+          ? !entry.name.startsWith(CANDIDATE_PREFIX) && !DO_COPY.test(entry.name)
+          : entry.name === wanted) && describe(entry, owner, false) !== undefined,
     );
     return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
   };

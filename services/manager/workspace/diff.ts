@@ -13,6 +13,7 @@ import type { Worktrees } from "./worktrees.ts";
 /** A list of paths must fit in the result of a goal, and in the arguments of a later step. */
 const MAX_PATHS = 1000;
 const MAX_PATH_BYTES = 100_000;
+const MAX_IGNORED_BYTES = 10_000;
 
 /** As JSON, a character takes up to six bytes of a reply. */
 const PATCH_CHARACTERS = 40_000;
@@ -27,11 +28,9 @@ export async function readPatch(git: Git, repository: string, { change, offset =
 }
 
 /** Returns as many of the first paths as fit in a result. */
-export function fitPaths(paths: readonly string[]): string[] {
+export function fitPaths(paths: readonly string[], maxBytes = MAX_PATH_BYTES): string[] {
   let bytes = 0;
-  return paths
-    .slice(0, MAX_PATHS)
-    .filter((path) => (bytes += Buffer.byteLength(JSON.stringify(path))) <= MAX_PATH_BYTES);
+  return paths.slice(0, MAX_PATHS).filter((path) => (bytes += Buffer.byteLength(JSON.stringify(path))) <= maxBytes);
 }
 
 export async function diff(
@@ -64,7 +63,12 @@ export async function diff(
   }
   const { added, removed, paths } = change;
   const files = fitPaths(paths);
-  const behind = await worktrees.countBehind(record, commit);
+  const [behind, allIgnored] = await Promise.all([worktrees.countBehind(record, commit), git.ignored(path)]);
+  const prepared = new Set(record.prepared);
+  const ignored = fitPaths(
+    allIgnored.filter((entry) => !prepared.has(entry)),
+    MAX_IGNORED_BYTES,
+  );
   return {
     worktree: name,
     run,
@@ -73,6 +77,7 @@ export async function diff(
     branch,
     files,
     moreFiles: paths.length - files.length,
+    ...(ignored.length > 0 && { ignored }),
     added,
     removed,
     behind,

@@ -78,6 +78,11 @@ export class Git {
     return (await this.run(cwd, ["branch", "--show-current"])) || undefined;
   }
 
+  /** Lists the untracked paths that Git ignores. An ignored directory is one entry, which ends with `/`. */
+  ignored(cwd: string): Promise<string[]> {
+    return this.list(cwd, ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"]);
+  }
+
   async isAncestor(cwd: string, ancestor: string, commit: string): Promise<boolean> {
     return (await this.query(cwd, ["merge-base", "--is-ancestor", ancestor, commit])) !== undefined;
   }

@@ -87,7 +87,7 @@ async function landOn(
   const { base, commit } = request.change;
   const finish = (as: string): LandResult => {
     records.save(record, { landed: { commit, as }, landing: undefined, start: commit });
-    return { landed: true, commit: as };
+    return { landed: true, commit: as, ...(request.check !== undefined && { checked: as !== commit }) };
   };
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     request.signal.throwIfAborted();

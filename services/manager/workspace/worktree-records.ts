@@ -32,6 +32,8 @@ const WorktreeRecord = Worktree.extend({
    * - `deleted`: the branch is gone too. The record remains for a while, so that a change does not land twice.
    */
   state: z.enum(["disposable", "checked-out", "ready", "removed", "deleted"]),
+  /** The ignored files and directories that its preparation created. */
+  prepared: z.array(z.string()).optional(),
   /** Stored before the target branch moves. */
   landing: Landing.optional(),
   /** Stored after it has moved. */

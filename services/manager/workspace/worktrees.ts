@@ -164,7 +164,7 @@ export class Worktrees {
       record = await this.#create(worktree, creator, record);
     if (record.state === "ready") return record;
     await prepareCheckout(this.tools, record, signal);
-    return this.records.save(record, { state: "ready" });
+    return this.records.save(record, { state: "ready", prepared: await this.tools.git.ignored(record.path) });
   }
 
   async #create(worktree: Worktree, creator: Creator, earlier: WorktreeRecord | undefined): Promise<WorktreeRecord> {

@@ -12,13 +12,17 @@ function printable(name: string): string {
   return text.length <= MAX_NAME_LENGTH ? text : `…${text.slice(-MAX_NAME_LENGTH)}`;
 }
 
-export function describeChange({ base, commit, branch, files, moreFiles, added, removed, behind }: Change): string {
+export function describeChange(change: Change): string {
+  const { base, commit, branch, files, moreFiles, added, removed, behind, ignored = [] } = change;
   const total = files.length + moreFiles;
   const listed = files.slice(0, MAX_FILES);
   return [
     `${plural(total, "file")} changed, +${added} -${removed}, on ${printable(branch)}`,
     ...listed.map((file) => `  ${printable(file)}`),
     ...(total > listed.length ? [`  and ${total - listed.length} more`] : []),
+    ...(ignored.length > 0 ? ["Left out because Git ignores them, although tests in the worktree can use them:"] : []),
+    ...ignored.slice(0, MAX_FILES).map((file) => `  ${printable(file)}`),
+    ...(ignored.length > MAX_FILES ? ["  and more"] : []),
     ...(behind > 0 ? [`It is ${plural(behind, "commit")} behind the branch that it started from.`] : []),
     `Read it with: git diff ${base} ${commit}`,
   ].join("\n");

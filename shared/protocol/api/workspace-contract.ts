@@ -63,6 +63,8 @@ export const Change = ChangeRef.extend({
   files: z.array(z.string()),
   /** How many more paths changed than fit in `files`. */
   moreFiles: count,
+  /** Files and directories that were created in the worktree, but that Git ignores. Absent if there are none. */
+  ignored: z.array(z.string()).optional(),
   /** Added lines. Binary files count as none. */
   added: count,
   removed: count,
@@ -106,6 +108,8 @@ export const LandResult = z.object({
   landed: z.boolean(),
   /** The change's last commit on the branch. It differs from the change's `commit` after a rebase. */
   commit: commit.optional(),
+  /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
+  checked: z.boolean().optional(),
   /** Why the change is not on the branch. */
   reason: z
     .enum(["conflict", "check-failed", "dirty-checkout", "no-base", "base-moved", "no-changes", "pull-request"])

@@ -33,7 +33,7 @@ let runs: Runs;
 beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   runs = runsOf(space.session);
-  createRepository(space.workspace, { "cotal.yaml": COMMANDS, ".gitignore": "node_modules\n" });
+  createRepository(space.workspace, { "cotal.yaml": COMMANDS, ".gitignore": "node_modules\n*.local\n" });
 }, 120_000);
 
 afterAll(() => space.stop(), 60_000);
@@ -81,7 +81,7 @@ test("an approved change lands on a branch that has moved, and leaves no worktre
   const moved = commitFiles(space.workspace, { "other.txt": "other" });
   await approveWhenAsked(space, runId);
   const { output } = await runs.result(runId);
-  expect(output).toEqual({ landed: true, commit: git(space.workspace, "rev-parse", "main") });
+  expect(output).toEqual({ landed: true, checked: true, commit: git(space.workspace, "rev-parse", "main") });
   expect(git(space.workspace, "log", "--format=%s", `${moved}..main`)).toBe("Add approved.json");
   expect(readFileSync(join(space.workspace, "approved.json"), "utf8")).toBe('{"by":"the run"}\n');
   await expect.poll(() => worktreesOf(runId), POLL).toEqual([]);
@@ -199,6 +199,28 @@ test("a change's diff comes from its manager, whole, and only to its owner", { t
   const stranger = agentsOf(await space.openStranger("reader", "spawn"));
   await expect(Array.fromAsync(stranger.patch(change))).rejects.toMatchObject({ code: "not-found" });
 });
+
+test(
+  "a change names the ignored files that it leaves out, and a skipped check is reported",
+  { timeout: 120_000 },
+  async () => {
+    const { runId } = await runs.start({
+      source: `for (const file of ["used.txt", "used.local"]) {
+        await cotal.exec("write", { name: "write", worktree: "fix", args: [file] });
+      }
+      const change = await cotal.diff("fix", { name: "change" });
+      await checkpoint("accept", "Land it?", { change });
+      cotal.output([change.ignored, await cotal.land(change, { name: "land", check: "test" })]);`,
+    });
+    await untilAsked(runId);
+    expect((await space.plane.run("run", "show", runId)).out).toMatch(
+      /Left out because Git ignores them.*\n +used\.local\n/,
+    );
+    await approveWhenAsked(space, runId);
+    // `setup` created node_modules, which is ignored too.
+    expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: false }]);
+  },
+);
 
 test("cancelling a run stops its command", { timeout: 120_000 }, async () => {
   const pidFile = join(space.root, "pid");
