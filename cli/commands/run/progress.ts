@@ -53,7 +53,7 @@ export function stepDetail({ kind, result, error }: RunStep): string {
     post: "",
     exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
     diff: change && describeChange(change).split("\n")[0],
-    land: land && (land.landed ? `landed ${land.commit}` : `not landed: ${land.detail}`),
+    land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
   };
   const detail = error?.message ?? summaries[kind] ?? result ?? "";
   return oneLine(truncate(typeof detail === "string" ? detail : JSON.stringify(detail), DETAIL_WIDTH));
@@ -114,7 +114,7 @@ export async function followRun(
   const { runs, session, out } = context;
   const pending = new Map<string, RunStep>();
   const ended = new AbortController();
-  const askQuestions = await questionAsker(context, runId, ended.signal);
+  const askQuestions = await questionAsker(context, runId, ended.signal, () => [...pending.values()].some(takesKey));
   const printHeld = heldAgentsPrinter(session, runId, out, { ended: ended.signal, withRequests: !askQuestions });
   const watch = async (
     pollMs: number,

@@ -41,12 +41,14 @@ export const takesKey = ({ kind, input }: RunStep): boolean =>
 
 /**
  * Returns a function that asks each open question of the run once, or undefined if nobody can answer here. That
- * function prints errors instead of rejecting.
+ * function prints errors instead of rejecting. It leaves a checkpoint for later until `isAnnounced`, so that the lines
+ * of earlier steps do not appear inside its question.
  */
 export async function questionAsker(
   { session, ...rest }: RunContext,
   runId: string,
   ended: AbortSignal = new AbortController().signal,
+  isAnnounced = (): boolean => true,
 ): Promise<(() => Promise<void>) | undefined> {
   const { out } = rest;
   if (session === undefined || out.json || !hasKeyboard()) return undefined;
@@ -64,7 +66,7 @@ export async function questionAsker(
       .catch(() => ({ agents: [] }));
     const agentOf = (approval: Approval): AgentInfo | undefined => agents.find((each) => isRequestOf(each, approval));
     const isCheckpoint = ({ endpoint, approval }: Approval): boolean =>
-      endpoint === EndpointName.Workflow && approval.source === `run ${runId}`;
+      endpoint === EndpointName.Workflow && approval.source === `run ${runId}` && isAnnounced();
     const approval = open.find((each) => isCheckpoint(each) || agentOf(each) !== undefined);
     if (approval === undefined) return false;
     const agent = agentOf(approval);
@@ -104,15 +106,19 @@ async function checkpointQuestion(context: Context, { approval }: Approval, agen
     .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
   const prompt = indented(approval.prompt, 2);
   return {
-    lines: change === undefined ? [prompt] : [...diffLines(context, change), "", prompt, `  ${describeCost(agents)}`],
+    lines:
+      change === undefined
+        ? [prompt]
+        : [...(await diffLines(context, change)), "", prompt, `  ${describeCost(agents)}`],
     noteLabel: change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ",
     mayRemember: false,
   };
 }
 
-function diffLines({ out, target, runId }: Context, change: Change): string[] {
+async function diffLines(context: Context, change: Change): Promise<string[]> {
+  const { out, runId } = context;
   try {
-    const lines = readDiff(target, change).toString().trimEnd().split("\n");
+    const lines = (await readDiff(context, change)).toString().trimEnd().split("\n");
     const more = lines.length - MAX_DIFF_LINES;
     const rest = `${more} more lines are not shown. Read them with: cotal run diff ${runId}`;
     return [
