@@ -1,8 +1,8 @@
 /** Declares the built-ins of the workflow language for editors. See "Editor support" in the language reference. */
 
 declare namespace Cotal {
-  /** A number and a unit, such as "30s". The units are ms, s, m, h and d. */
-  type Duration = string;
+  /** A number and a unit, such as "30s", or milliseconds. The units are ms, s, m, h and d. */
+  type Duration = string | number;
   /** JSON whose shape is known only at run time. A stricter type would force casts into every workflow. */
   type Data = ReturnType<typeof JSON.parse>;
   type Agent = { readonly agent: string; readonly persona: string; readonly worktree?: string; readonly role?: string };
@@ -24,7 +24,7 @@ declare namespace Cotal {
   type Results<B> = { readonly [Key in keyof B]: B[Key] extends () => infer R ? Awaited<R> : never };
 
   type Named = {
-    /** A kebab-case literal that identifies the step in the journal. */
+    /** Identifies the step in the journal. It may be computed. */
     name: string;
   };
 
@@ -128,6 +128,15 @@ declare const cotal: {
   diff(worktree: string, options: Cotal.Named & { message?: string }): Promise<Cotal.Change>;
   /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
   land(change: Cotal.Change, options: Cotal.Named & { check?: string; via?: "pr" }): Promise<Cotal.LandResult>;
+  /** Runs this program, or `source`, as a child run with the given input, and returns its output. */
+  child(input: unknown, options: Cotal.Named & { source?: string }): Promise<Cotal.Data>;
+  /** Ends this run and starts the program again as a new run with the given input. */
+  continueAsNew(input?: unknown): never;
+  /** Registers a clean-up, which runs when the current branch or run ends, even if it is cancelled. */
+  defer(
+    cleanUp: (ending: "completed" | "failed" | "cancelled") => unknown,
+    options: Cotal.Named & { timeout?: Cotal.Duration },
+  ): void;
 };
 
 /** Starts an agent. */
@@ -158,10 +167,10 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
   },
 ): Promise<Cotal.Decision<Cotal.Answer<S>>>;
 declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
-/** Waits for an event. Returns null after the timeout. */
+/** Waits for an event. Returns null after the timeout. With `since`, a loop gets every post of the run's lifetime. */
 declare function wait<R>(
   event: Cotal.Event<R>,
-  options?: Partial<Cotal.Named> & { timeout?: Cotal.Duration },
+  options?: Partial<Cotal.Named> & { timeout?: Cotal.Duration; since?: "start" },
 ): Promise<R | null>;
 /** Runs a probe at intervals until `terminal` accepts its result, which by default must be truthy. */
 declare function waitUntil<R>(

@@ -1,5 +1,6 @@
 // Waits for CI, asks a person, and deploys to 5% of traffic. After an hour it deploys to the rest, unless someone
-// posts "rollback" in #releases or a step fails. com.example.ci and com.example.deploy stand for your own endpoints.
+// posts "rollback" in #releases at any time from the start of the run, or a step fails. com.example.ci and
+// com.example.deploy stand for your own endpoints.
 //
 //   cotal run simulate release.js --input '{"version":"1.4.0"}' --script @release.answers.json
 
@@ -15,7 +16,12 @@ async function rollOut() {
   try {
     await setTraffic(5);
     await announce("live for 5% of traffic");
-    const objection = await wait(message("releases", { matches: "rollback" }), { name: "objection", timeout: "1h" });
+    // `since` also finds an objection that was posted during the earlier steps.
+    const objection = await wait(message("releases", { matches: "rollback" }), {
+      name: "objection",
+      timeout: "1h",
+      since: "start",
+    });
     assert(objection === null, `${objection?.from} objected`);
     await setTraffic(100);
     return "released";

@@ -49,7 +49,7 @@ export const CODES = {
     "two agents would work in one worktree at the same time",
     "run their turns in sequence, or use separate worktrees",
   ],
-  L4009: ["the run reached its effect ceiling", "split the work across several runs"],
+  L4009: ["the run reached its effect ceiling", "split the work with `cotal.continueAsNew` or `cotal.child`"],
   L4010: ["a member of null or undefined is used", "check the value first, or use `?.`"],
   L4011: ["the value is not a function", "check the name and the order of the arguments"],
   L4012: ["an assertion failed", "check the values in the condition"],
@@ -57,11 +57,11 @@ export const CODES = {
     "the run used up its computation budget",
     "look for an endless loop, or move heavy computation into an endpoint",
   ],
-  L4014: ["the member does not exist", "use a method or function that the language reference lists"],
-  L4015: ["the value is not iterable", "use an array or a string; for a record, use `keys`, `values` or `entries`"],
+  L4014: ["the member does not exist", "use a method or function that the library reference lists"],
+  L4015: ["the value is not iterable", "use an array, a string, a Set or a Map; for a record, use `Object.entries`"],
   L4016: ["a built-in function failed", "check the arguments"],
   L4017: ["an array's length can only be reduced", "assign a whole number up to the current length, or use `push`"],
-  L4018: ["arrays, records and functions are not converted implicitly", "use a field, `join` or `json.stringify`"],
+  L4018: ["the value is not converted implicitly", "use a field, or `JSON.stringify`"],
   L4019: ["the index is outside the array", "use `push` to add an element"],
   L4020: ["a method is used as a value", "call it, or wrap the call in an arrow function"],
   L4021: ["a field named `then` cannot hold a function", "rename the field"],
@@ -70,11 +70,11 @@ export const CODES = {
   L4024: ["`terminal` must be a function that returns a boolean", "return the result of a comparison"],
   L4025: ["the host was too busy to perform the step in time", "reduce the load, or add a workflow host"],
   L4026: ["a timer or checkpoint was not settled in time", "run `cotal doctor`"],
+  L4027: ["a child run failed or was cancelled", "look at that run with `cotal run show`, or catch the error"],
+  L4028: ["a clean-up failed or did not finish", "check what it should have done, and do that by hand"],
+  L4029: ["there are too many child runs, or too many levels of them", "give each child run more of the work"],
   L4101: ["calls or scopes are nested too deeply", "look for endless recursion, or use a loop"],
-  L4102: [
-    "the run exceeded a memory limit",
-    "look for a value that grows without bound, and build long text with `join`",
-  ],
+  L4102: ["the run exceeded a memory limit", "look for a value that grows without bound"],
 
   L5001: ["a step differs from the recorded step", "restore the step's arguments, or fork the run at this step"],
   L5003: ["the new program does not reach a recorded spawn", "keep the step, or override it"],
@@ -95,7 +95,10 @@ export const CODES = {
   L5017: ["the run has no such step", "copy a step key from the run's timeline"],
   L5018: ["the program does not reach the step", "fork at an earlier step"],
   L5019: ["a fork cannot recreate an agent's worktree", 'fork at or before the spawn, or spawn with `onFork: "adopt"`'],
-  L5020: ["a fork cannot start while a conclave is open, or inside `waitUntil`", "fork at the enclosing step"],
+  L5020: [
+    "a fork cannot start while a conclave is open, or inside `waitUntil` or a clean-up",
+    "fork at the enclosing step",
+  ],
   L5021: ["the run has no pins", "restore the run's record from a backup, or start a new run"],
   L5022: ["a recorded branch is missing from the program", "restore the branch, or fork the run at this step"],
   L5023: ["this host does not support the run's language version", "upgrade Cotal"],
@@ -103,6 +106,7 @@ export const CODES = {
   L5025: ["the run is waiting for a host that can perform a step", "resume the run on a host that can"],
 
   L6001: ["the simulation has no answer for a step", "add an answer under the step's name to the script"],
+  L6002: ["the simulation stopped a run that keeps continuing", "script an answer that ends the loop"],
 } as const satisfies Record<string, readonly [message: string, fix: string]>;
 
 export type Code = keyof typeof CODES;

@@ -5,11 +5,12 @@
 import { toCotalError } from "../protocol/base/errors.ts";
 import type { Code } from "./codes.ts";
 import { diagnose } from "./diagnostics.ts";
-import { Branch, toStepError } from "./engine/branch.ts";
+import { Branch, CANCELLED, toStepError } from "./engine/branch.ts";
 import { cotalRecord } from "./engine/builtins.ts";
 import { type Trace, Walk, never } from "./engine/walk.ts";
 import { isSupportedLanguage } from "./pins.ts";
 import type { Program } from "./program.ts";
+import { type Eventual, recover } from "./runtime/eventual.ts";
 import { Halt } from "./runtime/meter.ts";
 import type { Execution, Host, RunResult, RunState } from "./types.ts";
 
@@ -47,6 +48,16 @@ export async function dryWalk(
   return { ...trace, result };
 }
 
+/** Continuing as a new run counts as success, for the run's clean-ups too. */
+function runMain(program: Program, root: Branch): Eventual<unknown> {
+  return recover<unknown>(
+    () => program.main(cotalRecord(root), root),
+    (thrown) => {
+      if (thrown !== CANCELLED || !root.walk.continued) throw thrown;
+    },
+  );
+}
+
 async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   const { walk } = root;
   const { runId, pins, journal } = walk.run;
@@ -54,7 +65,7 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   if (journal.some(({ run }) => run !== runId)) walk.halt(new Halt("L5011"));
   const outcome = walk.haltedBy
     ? undefined
-    : await Promise.race([root.run(() => program.main(cotalRecord(root), root)), walk.halted.promise]);
+    : await Promise.race([root.run(() => runMain(program, root)), walk.halted.promise]);
   await walk.appended;
   walk.memory.release();
   const open = [...walk.open.values()];
@@ -64,7 +75,10 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
     return { state, error: diagnose(program, walk.haltedBy), open, ...(cause !== undefined && { cause }) };
   }
   if (!outcome || outcome.status === "cancelled" || root.cancelled) return { state: "cancelled" };
-  if (outcome.status === "ok") return { state: "completed", output: walk.output };
+  if (outcome.status === "ok") {
+    const { output, continued } = walk;
+    return continued ? { state: "completed", output: null, continued } : { state: "completed", output };
+  }
   const { code, message } = toStepError(outcome.error);
   const { at, step } = outcome.error;
   return { state: "failed", error: diagnose(program, { code: code as Code, message, at, step }), open };

@@ -42,3 +42,6 @@ export function assertPins(recorded: Pins | undefined, requested: PinOverrides =
   if (!isSupportedLanguage(recorded.languageVersion)) throw error({ code: "L5023" });
   return recorded;
 }
+
+/** The most levels of child runs below a run that a caller started, and the most such runs in all. */
+export const CHILD_LIMITS = { depth: 8, count: 1000 } as const;

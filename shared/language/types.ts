@@ -36,6 +36,13 @@ export type Diagnostic = {
   readonly column?: number;
   /** The source line, with a caret under the column. */
   readonly frame?: string;
+  /** The code's general description. This and the next three fields are the specification's names. */
+  readonly title?: string;
+  /** The same as `message`. */
+  readonly cause?: string;
+  readonly where?: { readonly file: string; readonly line: number; readonly column: number; readonly frame: string };
+  /** The step whose arguments are wrong. */
+  readonly callee?: string;
   /** The key of the step concerned. */
   readonly step?: string;
 };
@@ -92,7 +99,7 @@ export type EffectInputs = {
   /** Result: null, at `dueAt`. */
   sleep: { duration: number };
   /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, at }` (down), or null at `dueAt`. */
-  wait: { event: WaitEvent; timeout?: number };
+  wait: { event: WaitEvent; timeout?: number; since?: "start" };
   /** Shows `fact` to the agents, as a notice at their next turn. Result: null. */
   notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
   /** Declares that the run will wait for `down(agent)`. Result: null. */
@@ -117,10 +124,12 @@ export type EffectInputs = {
   diff: { worktree: string; message?: string };
   /** Result: a `LandResult`. */
   land: { change: ChangeRef; check?: string; via?: "pr" };
+  /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4027 or L4029. */
+  child: { input: Json; source?: string };
 };
 
 export type EffectKind = keyof EffectInputs;
-export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil";
+export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil" | "defer";
 
 export type EffectRequest<K extends EffectKind = EffectKind> = {
   [Kind in K]: {
@@ -145,9 +154,12 @@ export type EffectRequest<K extends EffectKind = EffectKind> = {
   };
 }[K];
 
-/** `endedAt` decides races. It defaults to `Host.now()`; set it if the effect ended earlier. */
+/**
+ * `endedAt` decides races. It defaults to `Host.now()`; set it if the effect ended earlier. `external` replaces what
+ * `Host.prepare` returned, in the settled entry.
+ */
 export type EffectOutcome =
-  | { readonly status: "ok"; readonly result: Json; readonly endedAt?: number }
+  | { readonly status: "ok"; readonly result: Json; readonly endedAt?: number; readonly external?: Json }
   | { readonly status: "failed"; readonly error: StepError; readonly endedAt?: number }
   /** This host cannot perform the effect (L5016). The run stops with L5025, and a later resume tries again. */
   | { readonly status: "refused"; readonly reason: string };
@@ -223,7 +235,8 @@ export type RunState = {
 };
 
 export type RunResult =
-  | { readonly state: "completed"; readonly output: Json }
+  /** With `continued`, the program called `cotal.continueAsNew`, and the host starts a new run with that input. */
+  | { readonly state: "completed"; readonly output: Json; readonly continued?: { readonly input: Json } }
   | { readonly state: "cancelled" }
   /**
    * `released` means that the run stopped without failing and can be resumed: for example, the host unloaded it, an
@@ -248,7 +261,10 @@ export type Execution = {
   waiting(): readonly EffectRequest[] | undefined;
   /** Stops at once with L5012 and appends nothing more. Use it to unload a run or to shut down. */
   release(): void;
-  /** Cancels and records every open step. If called right after `execute`, the run replays and performs nothing. */
+  /**
+   * Cancels and records every open step, then runs the clean-ups. If called right after `execute`, the run replays and
+   * performs only its clean-ups.
+   */
   cancel(): void;
 };
 

@@ -90,6 +90,24 @@ export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
     output: ["expired", "L4007", "L4023"],
   },
   {
+    name: "child runs and clean-ups",
+    source: `
+      const source = 'await sleep("2ms"); assert(cotal.input > 0, "too small"); cotal.output(cotal.input * 2);';
+      const double = (n) => cotal.child(n, { name: "double", source });
+      const { value } = await race({
+        locked: async () => {
+          await cotal.defer((ending) => cotal.post("general", ending, { name: "unlock" }), { name: "unlock" });
+          await sleep("1h");
+        },
+        work: () => fanOut([1, 2], double, { name: "numbers" }),
+      });
+      try { await double(0); } catch (error) { cotal.output([value, error.code]); }`,
+    script: {
+      double: [{ result: 2, after: "2ms" }, { result: 4 }, { error: { code: "L4027", message: "too small" } }],
+    },
+    output: [[2, 4], "L4027"],
+  },
+  {
     name: "calls",
     needs: "endpoint",
     source: `

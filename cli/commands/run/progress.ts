@@ -41,7 +41,7 @@ export function stepLabel({ key, depth, kind, name }: RunStep): string {
 
 export const stepState = (out: Output, { state }: RunStep): string => out.style(STYLES[state], state.padEnd(9));
 
-export function stepDetail({ kind, result, error }: RunStep): string {
+export function stepDetail({ kind, result, error, child }: RunStep): string {
   const fields = isObject(result) ? result : {};
   const exec = ExecResult.safeParse(result).data;
   const change = Change.safeParse(result).data;
@@ -51,6 +51,7 @@ export function stepDetail({ kind, result, error }: RunStep): string {
     turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
     checkpoint: fields["value"] ?? fields["status"],
     post: "",
+    child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
     exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
     diff: change && describeChange(change).split("\n")[0],
     land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
@@ -63,6 +64,7 @@ export function stepDetail({ kind, result, error }: RunStep): string {
 export function waitingLines(runId: string, step: RunStep): string[] {
   const { prompt, schema, ...input } = isObject(step.input) ? step.input : {};
   const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
+  if (step.child !== undefined) return ["Waiting for a child run.", `  next: cotal run show ${step.child}`];
   if (step.kind !== "checkpoint") {
     const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"] ?? input["command"];
     return [
@@ -80,7 +82,7 @@ export function waitingLines(runId: string, step: RunStep): string[] {
 }
 
 export function printRun(out: Output, { log: _log, ...run }: Run, extra: object = {}): void {
-  const { runId, state, error, output, cancelledBy } = run;
+  const { runId, state, error, output, cancelledBy, parent, continuedFrom, continuedAs } = run;
   const took = run.endedAt === undefined ? "" : ` after ${formatDuration(run.endedAt - run.createdAt)}`;
   const verb = {
     running: "is running",
@@ -91,7 +93,11 @@ export function printRun(out: Output, { log: _log, ...run }: Run, extra: object 
     cancelled: `was cancelled by ${cancelledBy}`,
   };
   const lines = [
-    `Run ${runId} ${verb[state]}${took}.`,
+    continuedAs === undefined
+      ? `Run ${runId} ${verb[state]}${took}.`
+      : `Run ${runId} continued as run ${continuedAs}. The latest run ${verb[state]}${took}.`,
+    ...(parent === undefined ? [] : [`  It is a child of run ${parent.run}.`]),
+    ...(continuedFrom === undefined ? [] : [`  It continues run ${continuedFrom}.`]),
     ...(error === undefined ? [] : [`  ${RETRY_LABELS[state] ?? ""}${error.code}: ${error.message}`]),
     ...(error?.frame?.split("\n") ?? []).map((line) => `  ${line}`),
     ...(error?.next === undefined ? [] : [`  next: ${error.next}`]),
@@ -130,8 +136,14 @@ export async function followRun(
   const asking = watch(QUESTION_POLL_MS, (step) => waitsForAgent(step) || takesKey(step), askQuestions);
   try {
     for await (const event of runs.follow(runId)) {
-      if (event.kind === "log") out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
-      else if (event.kind === "step") {
+      if (event.kind === "log") {
+        out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
+        if (event.continuedAs === undefined) continue;
+        // Questions and agents belong to one run.
+        ended.abort();
+        await asking;
+        return followRun(context, event.continuedAs, reportEnd);
+      } else if (event.kind === "step") {
         await printProgress(context, runId, event.step, askQuestions !== undefined);
         if (event.step.state === "pending") pending.set(event.step.key, event.step);
         else pending.delete(event.step.key);

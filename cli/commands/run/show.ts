@@ -61,7 +61,13 @@ function list(invocation: Invocation<ListOptions>): Promise<void> {
     } while (cursor !== undefined && found.length < limit);
     for (const run of found) out.item(runItem(run));
     const rows = found.map((run) =>
-      [run.runId, run.name, run.state, ago(Date.now(), run.createdAt), run.error?.code ?? ""].map(oneLine),
+      [
+        run.runId,
+        run.name,
+        run.continuedAs === undefined ? run.state : "continued",
+        ago(Date.now(), run.createdAt),
+        run.error?.code ?? "",
+      ].map(oneLine),
     );
     out.lines(...tableWithHeader(["run", "program", "state", "started", "problem"], rows));
     if (found.length === 0) out.note("No runs. Start one with: cotal run start FILE");
@@ -81,7 +87,8 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     }
     const { steps } = await readAllSteps(runs, runId);
     printTimeline(out, run, steps, options.keys === true);
-    const pending = run.endedAt === undefined ? steps.filter(({ state }) => state === "pending") : [];
+    const pending =
+      run.endedAt === undefined ? steps.filter(({ state, kind }) => state === "pending" && kind !== "defer") : [];
     // A nested step's key starts with its parent's key. Only steps without a pending child are shown as waiting.
     const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
     printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });

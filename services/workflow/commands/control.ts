@@ -4,32 +4,24 @@ import { foldJournal } from "../../../shared/language/index.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type RunEnd, type RunRow, summariseRun } from "../../../shared/protocol/run/rows.ts";
+import { type RunRow, summariseRun } from "../../../shared/protocol/run/rows.ts";
 import type { AnswerArgs, Answered, RunSummary } from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
-import { admitRun, assertNotRevoked, readAdmission } from "../driver/admission.ts";
+import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";
+import { latestRun } from "../store/chains.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
 
+export { assertUnfinished };
+
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
 const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
-/** Clears the fields of a run's row that delay it, so that a host loads the run at once. */
-const LOAD_NOW = { paused: undefined, wake: undefined, retry: undefined };
-
-export function assertUnfinished({ runId, end }: RunRow): void {
-  if (end === undefined) return;
-  throw notExecuted(
-    ErrorCode.FailedPrecondition,
-    `run ${runId} has already ended as ${end.state}`,
-    `to continue from one of its steps, use cotal run fork ${runId} STEP`,
-  );
-}
 
 export async function answerRun(host: HostContext, caller: Caller, args: AnswerArgs): Promise<Answered> {
   const { runId, step, value } = args;
   const row = await requireRun(host, caller, runId);
-  if (row.end?.state === "cancelled") assertUnfinished(row);
+  if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
     ([key, { kind, name }]) => kind === "checkpoint" && [undefined, key, name].includes(step),
@@ -56,43 +48,36 @@ const noCheckpoint = (runId: string): CotalError =>
     `see what it is waiting for with cotal run show ${runId}`,
   );
 
+/** Cancels the latest run that continues this one, if there is any. */
 export async function cancelRun(
   host: HostContext,
   caller: Caller,
   runId: string,
   reason?: string,
 ): Promise<RunSummary> {
-  const before = await requireRun(host, caller, runId);
-  const by = dotForm(caller.principal);
-  // The run needs an identity to despawn its agents, but it can be cancelled without one.
-  const identity = await readmit(host, before, by).catch(ignoreRejection);
+  const row = await requireRun(host, caller, runId);
   const error = reason === undefined ? undefined : { code: ErrorCode.Cancelled, message: reason };
-  const end: RunEnd = { state: "cancelled", at: host.now(), by, error };
-  await host.table.update(runId, (row) => {
-    assertUnfinished(row);
-    return { ...LOAD_NOW, ...identity, heldUntil: undefined, end };
-  });
-  host.telemetry.ended(before, end);
-  return summariseRun({ ...before, end });
+  const cancelled = await cancelChain(host, runId, { by: dotForm(caller.principal), error });
+  if (cancelled === undefined) assertUnfinished((await latestRun(host.table, runId)) ?? row);
+  return summariseRun(cancelled ?? row);
 }
 
 /** Also makes a run that is waiting to retry try again now. */
 export async function resumeRun(host: HostContext, caller: Caller, runId: string): Promise<RunSummary> {
-  const before = await requireRun(host, caller, runId);
-  const identity = await readmit(host, before, dotForm(caller.principal));
-  const resumed = await host.table.update(runId, (row) => {
+  const row = await requireRun(host, caller, runId);
+  return summariseRun(await resume(host, (await latestRun(host.table, runId)) ?? row, dotForm(caller.principal)));
+}
+
+/** A restore pauses a run's children too. They are resumed first, so that repeating the command reaches them all. */
+async function resume(host: HostContext, before: RunRow, by: string): Promise<RunRow> {
+  const identity = await readmit(host, before, by);
+  for (const other of host.table.all()) {
+    const isPausedChild = other.parent?.run === before.runId && other.restored === true && other.end === undefined;
+    if (isPausedChild) await resume(host, other, by).catch(ignoreRejection);
+  }
+  const resumed = await host.table.update(before.runId, (row) => {
     assertUnfinished(row);
     return { ...LOAD_NOW, ...identity };
   });
-  return summariseRun(resumed ?? before);
-}
-
-/** Gives a run restored from a backup a new identity with its original ceiling. Returns the row fields to update. */
-async function readmit(host: HostContext, row: RunRow, by: string): Promise<Partial<RunRow>> {
-  assertUnfinished(row);
-  await assertNotRevoked(host.store, row.runId);
-  if (row.restored !== true) return {};
-  const { caller, ceiling } = await readAdmission(host.store, row);
-  await admitRun(host, { runId: row.runId, starter: { ...caller, uid: row.starterUid }, ceiling }, by);
-  return { restored: undefined };
+  return resumed ?? before;
 }

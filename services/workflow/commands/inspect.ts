@@ -6,9 +6,10 @@ import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type * as shape from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
+import { latestRun, summariseChain } from "../store/chains.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
-import { waitForRow } from "../store/run-table.ts";
+import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
 import { accessOf, requireRun } from "./access.ts";
 
@@ -42,24 +43,33 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
   const { runId, waitMs: timeoutMs } = args;
   const first = await requireRun(host, caller, runId);
   const hasStopped = ({ end, paused }: RunRow): boolean => end !== undefined || paused !== undefined;
-  if (timeoutMs !== undefined) await waitForRow(table, runId, hasStopped, { timeoutMs, signal: stopping });
+  const follow = async (from: RunRow): Promise<RunRow> =>
+    from.end?.continuedAs === undefined ? from : ((await latestRun(table, from.runId)) ?? prunedChain(from));
+  let latest = await follow(first);
+  if (timeoutMs !== undefined) await waitForRow(table, latest.runId, hasStopped, { timeoutMs, signal: stopping });
   const row = table.cached(runId) ?? first;
+  latest = await follow(latest.runId === runId ? row : (table.cached(latest.runId) ?? latest));
   const [output, log, program, usage] = await Promise.all([
-    row.end?.state === "completed"
-      ? store.workflow.read(workflowKey.output(runId, row.programHash), OutputRow)
+    latest.end?.state === "completed"
+      ? store.workflow.read(workflowKey.output(latest.runId, latest.programHash), OutputRow)
       : undefined,
     store.workflow.read(workflowKey.log(runId), LogRow),
     args.program === true ? readProgram(store, row) : undefined,
     readRunUsage(store, runId),
   ]);
   return {
-    ...summariseRun(row),
+    ...summariseChain(table, row, latest),
     output: output?.value.output ?? null,
-    stopping: row.end !== undefined && row.cleanedUp !== true,
+    stopping: latest.end !== undefined && latest.cleanedUp !== true,
     log: log?.value.lines ?? [],
     program,
     usage,
   };
+}
+
+/** The outcome is gone, and the first run's own state would be a wrong answer. */
+function prunedChain({ runId }: RunRow): never {
+  throw runNotFound(runId);
 }
 
 export async function listSteps(host: HostContext, caller: Caller, args: shape.StepsArgs): Promise<shape.StepPage> {
@@ -106,7 +116,7 @@ async function readSteps(
 }
 
 function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {
-  const { kind, name, scope, status, result, error, startedAt, endedAt } = entry;
+  const { kind, name, scope, status, result, error, startedAt, endedAt, external } = entry;
   const limitMs = isObject(input) ? (input["duration"] ?? input["timeout"] ?? input["deadline"]) : undefined;
   return {
     key,
@@ -122,6 +132,8 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
     error: error && { code: error.code, message: error.message },
     startedAt,
     endedAt,
-    deadline: typeof limitMs === "number" ? Math.ceil(startedAt + limitMs) : undefined,
+    // A clean-up's timeout counts from its start, not from its registration.
+    deadline: typeof limitMs === "number" && kind !== "defer" ? Math.ceil(startedAt + limitMs) : undefined,
+    child: kind === "child" ? (external as { run: string } | undefined)?.run : undefined,
   };
 }

@@ -10,6 +10,7 @@ import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts
 import { journalSubject } from "../../../shared/protocol/run/records.ts";
 import { StartRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
+import { chainOf } from "../store/chains.ts";
 
 const BATCH = 200;
 const CONCURRENCY = 4;
@@ -23,7 +24,13 @@ export async function pruneRuns(
   await table.catchUp();
   const cutoff = host.now() - olderThanMs;
   // `cleanedUp` means that the ended run's steps, agents and identity have been stopped.
-  const old = table.all().filter(({ end, cleanedUp }) => cleanedUp === true && end !== undefined && end.at <= cutoff);
+  const rows = table.all();
+  // The first run of a chain holds its idempotency key, and the run at the top of a tree counts its descendants.
+  const needed = new Set(rows.flatMap((row) => (row.cleanedUp === true ? [] : [chainOf(row.runId), row.tree?.root])));
+  const old = rows
+    .filter(({ end, cleanedUp }) => cleanedUp === true && end !== undefined && end.at <= cutoff)
+    .filter(({ runId }) => !needed.has(runId))
+    .toSorted((a, b) => a.createdAt - b.createdAt);
   const batch = old.slice(0, BATCH);
   if (batch.length === 0) return { pruned: 0, remaining: 0 };
   const connection = await host.connectPruner();

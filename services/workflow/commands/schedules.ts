@@ -16,6 +16,7 @@ import { ScheduleRow, type Wake, workflowKey } from "../../../shared/protocol/ru
 import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
+import { latestRun } from "../store/chains.ts";
 import { accessOf } from "./access.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
 
@@ -149,7 +150,7 @@ async function fire(host: HostContext, key: string): Promise<void> {
 
 async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Schedule, "lastRunId" | "skipped">> {
   const { schedule, name, program, overlap, lastRunId, nextAt } = row;
-  const previous = overlap || lastRunId === undefined ? undefined : await host.table.read(lastRunId);
+  const previous = overlap || lastRunId === undefined ? undefined : await latestRun(host.table, lastRunId);
   if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
   const creator = parseDotForm(row.createdBy);
   if (creator === undefined) return { skipped: "the schedule has no valid creator" };

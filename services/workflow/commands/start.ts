@@ -1,13 +1,10 @@
 /**
  * Starts and forks runs.
  *
- * Invariants
- * 1. A run exists once its row does. The row is written last, so a host never sees a run without its program.
- * 2. The caller's idempotency key is bound to a run id first, and every later write is create-only. Repeating a start
- *    therefore finishes creating the same run.
+ * Invariant: the caller's idempotency key is bound to a run id first, and every later write is create-only. Repeating a
+ * start therefore finishes creating the same run.
  */
 import { randomBytes } from "node:crypto";
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
 import {
   type JournalEntry,
   LIMITS,
@@ -22,19 +19,18 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/bas
 import { dotForm, encodeToken } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { type RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
-import { type RunRow, StartRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { RunSpec } from "../../../shared/protocol/run/records.ts";
+import { type PostsRow, type RunRow, StartRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { ForkArgs, StartArgs, Started } from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
-import { admitRun } from "../driver/admission.ts";
-import { loadRun } from "../driver/loaded-run.ts";
-import { readJournal } from "../store/journal-reader.ts";
+import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
+import { inheritedPosts } from "../effects/post-cursors.ts";
+import { chainOf, latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
 
 export const DEFAULT_NAME = "workflow";
-const RUN_ID_LENGTH = 16;
 
 export type NewRun = StartArgs & {
   readonly starter: LifecycleRef;
@@ -43,6 +39,8 @@ export type NewRun = StartArgs & {
   readonly fork?: {
     readonly from: NonNullable<RunSpec["forkedFrom"]>;
     readonly pins: Pins;
+    readonly posts: PostsRow;
+    readonly postsAfter: number | undefined;
     readonly journal: (runId: string) => Promise<readonly JournalEntry[]>;
   };
 };
@@ -57,7 +55,9 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   if (startId !== undefined) {
     runId = await bindKey(host, startId, runId, derivedId([programHash, input, seed ?? null, fork?.from ?? null]));
     const existing = await host.table.read(runId);
-    if (existing !== undefined) return { ...summariseRun(existing), created: false };
+    if (existing !== undefined) {
+      return { ...summariseChain(host.table, existing, await latestRun(host.table, runId)), created: false };
+    }
   }
   const fixed = {
     runId,
@@ -68,11 +68,12 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     startId,
     schedule,
     forkedFrom: fork?.from,
+    postsAfter: fork?.postsAfter,
     trace: beginRunSpan(request.traceparent),
   };
   const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {
-    await createRun(host, row, request);
+    await createFirstRun(host, row, request);
     return { ...summariseRun(row), created: true };
   } catch (error) {
     // A concurrent request with the same key may have created the run.
@@ -82,27 +83,11 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   }
 }
 
-async function createRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun) {
-  const { runId, createdAt, forkedFrom } = row;
-  if (host.table.unfinished() >= host.settings.maxRuns) {
-    throw notExecuted(
-      ErrorCode.ResourceExhausted,
-      `the space already has ${host.settings.maxRuns} unfinished runs`,
-      "cancel runs that you no longer need, or raise COTAL_WORKFLOW_MAX_RUNS",
-    );
-  }
-  const entries = await fork?.journal(runId);
-  const { revision, ...pins } = fork?.pins ?? resolvePins(runId, createdAt, seed === undefined ? {} : { seed });
-  const spec: RunSpec = { v: 1, run: runId, pins, createdAt, forkedFrom };
-  row.revision = revision;
-  await admitRun(host, { runId, starter });
-  await Promise.all([
-    host.store.workflow.create(workflowKey.program(runId, row.programHash), { source, input }),
-    host.store.records.create(runRecordKey("run", runId, "spec"), spec),
-  ]);
-  if (entries !== undefined) row.fencingToken = await retryOnConflict(3, () => copyJournal(host, row, entries));
-  await host.table.create(row);
-  host.telemetry.started(runId);
+async function createFirstRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun) {
+  assertCapacity(host);
+  const pins = fork?.pins ?? resolvePins(row.runId, row.createdAt, seed === undefined ? {} : { seed });
+  const entries = await fork?.journal(row.runId);
+  await createRun(host, row, { program: { source, input }, pins, starter, entries, posts: fork?.posts });
 }
 
 export function checkInput(input: unknown): void {
@@ -130,21 +115,6 @@ async function bindKey({ store }: HostContext, startId: string, runId: string, f
   );
 }
 
-/** Copies a fork's entries to its journal, except those that an earlier attempt copied. Returns the fencing token. */
-async function copyJournal(host: HostContext, row: RunRow, entries: readonly JournalEntry[]): Promise<number> {
-  const { activation, entries: copied } = await readJournal(host.store, row.runId);
-  const lastToken = activation?.fencingToken ?? 0;
-  if (copied.length >= entries.length) return lastToken;
-  const run = await loadRun(host, { ...row, fencingToken: lastToken + 1 });
-  try {
-    const { stored, append } = await run.journal();
-    for (const entry of entries.slice(stored.entries.length)) await append(entry);
-    return lastToken + 1;
-  } finally {
-    await run.close();
-  }
-}
-
 /** The fork is admitted for its own caller, not for the parent's starter. */
 export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs): Promise<Started> {
   const row = await requireRun(host, caller, args.runId);
@@ -157,12 +127,14 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
   const step = named[0] ?? args.step;
   const journal = async (runId: string) =>
     (await planFork(host.compile(parent.source, row.name), parent, step, runId)).journal;
+  const inherited = await inheritedPosts(host.store, row);
+  const posts = { ...inherited, chains: [...inherited.chains, chainOf(row.runId)] };
   return startRun(host, {
     source,
     key,
     name: row.name,
     input: parent.input,
     starter: { ...caller.principal, uid: caller.uid },
-    fork: { from: { run: row.runId, step }, pins: parent.pins, journal },
+    fork: { from: { run: row.runId, step }, pins: parent.pins, journal, posts, postsAfter: row.postsAfter },
   });
 }

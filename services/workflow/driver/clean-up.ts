@@ -1,32 +1,84 @@
 /** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
+import { dryWalk } from "../../../shared/language/execute.ts";
 import { type JournalEntry, foldJournal, keyOf } from "../../../shared/language/index.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { runRecordKey } from "../../../shared/protocol/run/records.ts";
 import type { RunEnd, RunRow } from "../../../shared/protocol/run/rows.ts";
 import { z } from "zod";
 import { despawnAgents } from "../effects/agents.ts";
+import { reportToParent } from "../effects/children.ts";
 import { stopStep } from "../effects/dispatcher.ts";
+import { ignoreRejection, runErrorOf } from "../effects/failures.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import type { JournalWriter } from "../store/journal-writer.ts";
+import { pinsOf, readProgram } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
 import { RunRevoked } from "./admission.ts";
+import { cleanUpsOf, executeRun, unfinishedCleanUps } from "./execute.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 
 const CONCURRENCY = 8;
+/** The timeline shows them all. */
+const MAX_FAILED_CLEAN_UPS = 10;
 
 type OpenJournal = Pick<JournalWriter, "stored"> & Partial<Pick<JournalWriter, "append">>;
 
+/**
+ * Runs the clean-ups (`cotal.defer`) of a cancelled run, by replaying its program. If they are not over, returns the
+ * fields with which to release the run. Those that cannot run stay pending, and `cleanUp` reports them.
+ */
+export async function runCleanUps(
+  run: LoadedRun,
+  othersAreQueued: () => boolean,
+): Promise<Partial<RunRow> | undefined> {
+  if (run.row.end?.state !== "cancelled") return undefined;
+  try {
+    if (!(await hasCleanUps(run))) return undefined;
+    await finishMigration(run);
+    const stop = await executeRun(run, othersAreQueued);
+    if (stop.kind !== "released" || stop.fields.paused !== undefined) return undefined;
+    return { retry: undefined, migration: undefined, ...stop.fields };
+  } catch (error) {
+    return ignoreRejection(error);
+  }
+}
+
+async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boolean> {
+  const { entries } = (await journal()).stored;
+  if (entries.length === 0) return false;
+  if (unfinishedCleanUps(entries).length > 0) return true;
+  // The last driver may have stopped between a step and the registration of its clean-up.
+  const { source, input } = await readProgram(host.store, row);
+  const state = { runId: row.runId, pins: pinsOf(spec, row), input, journal: entries };
+  const { reached } = await dryWalk(host.compile(source, row.name), state, false);
+  const recorded = new Set(cleanUpsOf(entries).map(keyOf));
+  return [...reached.keys()].some((key) => /\/defer:[^/]*$/.test(key) && !recorded.has(key));
+}
+
+/** Adds the journal's failed and unfinished clean-ups to those in the row. */
+export function failedCleanUpsOf(row: RunRow, entries: readonly JournalEntry[]): RunRow["failedCleanUps"] {
+  const own = cleanUpsOf(entries)
+    .filter(({ status }) => status !== "ok")
+    .map(({ name, error, external }) =>
+      runErrorOf(error ?? { code: "L4028", message: `the clean-up ${name} did not ${external ? "finish" : "run"}` }),
+    );
+  const messages = [...new Set([...(row.failedCleanUps ?? []), ...own.map(({ message }) => message)])];
+  return messages.length === 0 ? undefined : messages.slice(-MAX_FAILED_CLEAN_UPS);
+}
+
 /** Returns the fields with which to release the run. A failed run keeps its agents, so that they can be inspected. */
-export async function cleanUp(run: LoadedRun, end: RunEnd): Promise<Partial<RunRow>> {
+export async function cleanUp(run: LoadedRun, ended: RunRow, end: RunEnd): Promise<Partial<RunRow>> {
   const journal = await openJournal(run);
   await cancelPending(run, journal, () => true);
   if (end.state !== "failed") await despawnAgents({ ...run, entries: journal.stored.entries });
+  const failedCleanUps = failedCleanUpsOf(ended, journal.stored.entries);
+  await reportToParent(run.host, { ...ended, failedCleanUps });
   await run.writeStatus(end.state === "completed" ? "completed" : "failed");
   await run.close();
   await run.host.identities.retire({ runId: run.row.runId });
-  return { cleanedUp: true, retry: undefined };
+  return { cleanedUp: true, retry: undefined, failedCleanUps };
 }
 
 /** If the run was revoked or its journal is damaged, opens it read-only: steps are then stopped without a record. */

@@ -7,13 +7,17 @@
  * 3. A fault of the host never fails a run. The run is retried with backoff, or paused if retrying cannot help.
  */
 import { backoffDelay } from "../../../shared/async/backoff.ts";
+import type { JournalEntry } from "../../../shared/language/index.ts";
+import type { Json } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { type RunEnd, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
+import { endIfStopped } from "../effects/children.ts";
 import { RETRY_BACKOFF, runErrorOf } from "../effects/failures.ts";
 import { RunRevoked } from "./admission.ts";
-import { cleanUp, finishMigration } from "./clean-up.ts";
-import { executeRun } from "./execute.ts";
+import { cleanUp, failedCleanUpsOf, finishMigration, runCleanUps } from "./clean-up.ts";
+import { MAX_QUEUES, MIN_RUN_MS, createNextRun, holdNextRun } from "./continue.ts";
+import { type Stop, executeRun } from "./execute.ts";
 import { type LoadedRun, loadRun } from "./loaded-run.ts";
 import { endAsRevoked } from "./revocations.ts";
 
@@ -48,19 +52,40 @@ export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued:
 async function advance(host: HostContext, row: RunRow, othersAreQueued: () => boolean): Promise<Partial<RunRow>> {
   const run = await loadRun(host, row);
   try {
-    if (row.end !== undefined) return await cleanUp(run, row.end);
+    if (row.end !== undefined) return (await runCleanUps(run, othersAreQueued)) ?? (await cleanUp(run, row, row.end));
+    const held = (await endIfStopped(host, row)) ? {} : await holdNextRun(host, row);
+    if (held !== undefined) return held;
     await finishMigration(run);
-    const stop = await executeRun(run, othersAreQueued);
+    const executed = await executeRun(run, othersAreQueued);
+    const { entries } = (await run.journal()).stored;
+    const stop = executed.kind === "continued" ? await continueRun(run, executed.input, entries) : executed;
     if (stop.kind === "released") {
       await run.writeStatus("released");
       return { retry: undefined, migration: undefined, ...stop.fields };
     }
+    // Only a caller cancels a run, and it has written the `end`.
+    if (stop.end.state === "cancelled") return {};
     if (stop.output !== null) await storeOutput(run, stop.output);
-    const ended = await endRun(host, row, stop.end);
-    return ended === undefined ? {} : await cleanUp(run, stop.end);
+    const ended = await endRun(host, row, stop.end, failedCleanUpsOf(row, entries));
+    return ended === undefined ? {} : await cleanUp(run, ended, stop.end);
   } finally {
     await run.close();
   }
+}
+
+async function continueRun(
+  run: LoadedRun,
+  input: Json,
+  entries: readonly JournalEntry[],
+): Promise<Exclude<Stop, { kind: "continued" }>> {
+  const { host, row } = run;
+  const dueAt = row.createdAt + MIN_RUN_MS;
+  if (host.now() < dueAt) return { kind: "released", fields: { wake: { at: dueAt } } };
+  const continuedAs = await createNextRun(run, input, failedCleanUpsOf(row, entries));
+  const at = host.now();
+  if (continuedAs !== undefined) return { kind: "ended", end: { state: "completed", at, continuedAs }, output: null };
+  const message = `the run and those that it continues waited for more than ${MAX_QUEUES} events with \`since\``;
+  return { kind: "ended", end: { state: "failed", at, error: { code: "L5006", message } }, output: null };
 }
 
 /** Keeps an existing output, which an earlier driver may have stored before it crashed. */
@@ -68,9 +93,14 @@ async function storeOutput({ host, row }: LoadedRun, output: unknown): Promise<v
   await host.store.workflow.create(workflowKey.output(row.runId, row.programHash), { output });
 }
 
-async function endRun(host: HostContext, claimed: RunRow, end: RunEnd): Promise<RunRow | undefined> {
+async function endRun(
+  host: HostContext,
+  claimed: RunRow,
+  end: RunEnd,
+  failedCleanUps: RunRow["failedCleanUps"],
+): Promise<RunRow | undefined> {
   const ended = await host.table.update(claimed.runId, (row) =>
-    row.fencingToken === claimed.fencingToken && row.end === undefined ? { end } : undefined,
+    row.fencingToken === claimed.fencingToken && row.end === undefined ? { end, failedCleanUps } : undefined,
   );
   if (ended !== undefined) host.telemetry.ended(ended, end);
   return ended;

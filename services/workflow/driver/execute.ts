@@ -6,7 +6,13 @@
  * that is cut off has an unknown outcome.
  */
 import { deferred } from "../../../shared/async/deferred.ts";
-import { type Diagnostic, type JournalEntry, type RunResult, execute } from "../../../shared/language/index.ts";
+import {
+  type Diagnostic,
+  type JournalEntry,
+  type RunResult,
+  execute,
+  foldJournal,
+} from "../../../shared/language/index.ts";
 import type { Json } from "../../../shared/protocol/base/canonical.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { RunEnd, RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
@@ -38,11 +44,13 @@ const MAX_STORED_WATCHES = 1000;
 /** Why execution stopped. A `released` run is unloaded but not finished, and `fields` are changes to its row. */
 export type Stop =
   | { readonly kind: "ended"; readonly end: RunEnd; readonly output: Json }
+  | { readonly kind: "continued"; readonly input: Json }
   | { readonly kind: "released"; readonly fields: Partial<RunRow> };
 
 /** Releases the run without a wake condition, so it can be claimed again at once. */
 const GIVE_WAY: Stop = { kind: "released", fields: {} };
 
+/** For a run that has already been cancelled, only the clean-ups are performed. */
 export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean): Promise<Stop> {
   const { host, row } = run;
   const [journal, { source, input }] = await Promise.all([run.journal(), readProgram(host.store, row)]);
@@ -63,10 +71,17 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
     { runId: row.runId, pins: pinsOf(run.spec, row), input, journal: [...journal.stored.entries] },
     { ...dispatcher.effects, now: host.now, append, log: log.add },
   );
+  let isCancelled = row.end !== undefined;
+  if (isCancelled) execution.cancel();
   const decide = (): Stop | undefined => {
     const current = host.table.cached(row.runId);
-    // The run was claimed again or ended from outside.
-    if (current?.fencingToken !== row.fencingToken || current.end !== undefined) return GIVE_WAY;
+    if (current?.fencingToken !== row.fencingToken) return GIVE_WAY;
+    if (current.end !== undefined && !isCancelled) {
+      // Releasing the run would interrupt a clean-up that has already started.
+      if (current.end.state !== "cancelled" || unfinishedCleanUps(journal.stored.entries).length === 0) return GIVE_WAY;
+      isCancelled = true;
+      execution.cancel();
+    }
     if (journal.stored.bytes > MAX_JOURNAL_BYTES) return failed(JOURNAL_FULL, host.now());
     // `heldUntil` is set while a migration is checked.
     if (host.stopping.aborted || current.heldUntil !== undefined) drainUntil ??= host.now() + DRAIN_MS;
@@ -102,12 +117,21 @@ function shouldUnload({ at = Infinity, watches = [] }: Wake, since: number, now:
 }
 
 function stopOf(result: RunResult, at: number): Stop {
+  if (result.state === "completed" && result.continued) return { kind: "continued", input: result.continued.input };
   if (result.state === "completed") return { kind: "ended", end: { state: "completed", at }, output: result.output };
-  if (result.state === "cancelled") return GIVE_WAY;
+  if (result.state === "cancelled") return { kind: "ended", end: { state: "cancelled", at }, output: null };
   if (result.state === "failed") return failed(errorOf(result.error), at);
   if (result.cause !== undefined) throw toCotalError(result.cause);
   return { kind: "released", fields: { paused: errorOf(result.error) } };
 }
+
+/** The clean-ups that are registered or running. */
+export const unfinishedCleanUps = (entries: readonly JournalEntry[]): JournalEntry[] =>
+  cleanUpsOf(entries).filter(({ state }) => state === "pending");
+
+export const cleanUpsOf = (entries: readonly JournalEntry[]): JournalEntry[] => [
+  ...foldJournal(entries.filter(({ kind }) => kind === "defer")).values(),
+];
 
 const failed = (error: RunError, at: number): Stop => ({
   kind: "ended",

@@ -15,6 +15,7 @@ import { RunRevoked } from "../driver/admission.ts";
 import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";
 import { checkpoint } from "./checkpoint.ts";
+import { child } from "./children.ts";
 import { type Effect, type EffectContext, type Progress, waiting } from "./effect.ts";
 import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "./failures.ts";
 import { notify } from "./notices.ts";
@@ -38,6 +39,7 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   exec,
   diff,
   land,
+  child,
 };
 
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */

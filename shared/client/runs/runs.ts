@@ -100,6 +100,12 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
       ...lines.map(({ at, text }) => ({ at, event: { kind: "log", text } as const })),
     ];
     for (const { event } of events.toSorted((a, b) => a.at - b.at)) yield event;
+    const { continuedAs } = run;
+    if (continuedAs !== undefined) {
+      yield { kind: "log", text: `Continued as run ${continuedAs}.`, continuedAs };
+      [runId, changedAfter, logged] = [continuedAs, 0, new Set()];
+      continue;
+    }
     if (shape.isActive(run.state)) continue;
     yield { kind: "end", run };
     return;

@@ -9,10 +9,13 @@ export type FollowOptions = {
   readonly outageMs?: number;
 };
 
-/** A step started or ended, the program logged a line, or the run ended or paused. */
+/**
+ * A step started or ended, the program logged a line, or the run ended or paused. After a line with `continuedAs`, the
+ * events are those of that run.
+ */
 export type RunEvent =
   | { readonly kind: "step"; readonly step: shape.RunStep }
-  | { readonly kind: "log"; readonly text: string }
+  | { readonly kind: "log"; readonly text: string; readonly continuedAs?: string }
   | { readonly kind: "end"; readonly run: shape.Run };
 
 /** Starts and controls your workflow runs. Requires the capability `run`. */
@@ -25,7 +28,10 @@ export type Runs = {
   readonly get: (runId: string, options?: Omit<shape.ShowArgs, "runId">) => Promise<shape.Run>;
   /** Reads one page of the timeline. `{ state: "pending" }` shows what the run is waiting for. */
   readonly steps: (runId: string, options?: Omit<shape.StepsArgs, "runId">) => Promise<shape.StepPage>;
-  /** Waits until the run ends or pauses, across restarts. Check `state`: a failed run does not throw. */
+  /**
+   * Waits until the run, or the last run that continues it, ends or pauses. Outlasts restarts. Check `state`: a failed
+   * run does not throw.
+   */
   readonly result: (runId: string, options?: FollowOptions) => Promise<shape.Run>;
   /** Iterates over the run's progress from its start. The last event is `end`. */
   readonly follow: (runId: string, options?: FollowOptions) => AsyncIterable<RunEvent>;

@@ -22,7 +22,11 @@ export type BranchOutcome<T> =
   | { readonly status: "failed"; readonly error: ProgramError }
   | { readonly status: "cancelled" };
 
+/** Runs a clean-up, given how the branch's code ended. Resolves with its error, if it failed. */
+export type CleanUp = (ending: BranchOutcome<unknown>["status"]) => Promise<ProgramError | undefined>;
+
 const BRANCH_BYTES = 2048;
+let branchesStarted = 0;
 
 export class Branch implements Context {
   readonly walk: Walk;
@@ -33,6 +37,9 @@ export class Branch implements Context {
   readonly path: string;
   /** How many steps of each kind and name this branch has begun. The count is the `#N` in the next step's key. */
   readonly occurrences = new Map<string, number>();
+  /** What `cotal.defer` has registered in this branch. */
+  readonly cleanUps: CleanUp[] = [];
+  /** 0 outside concurrent scopes, and otherwise above that of every earlier branch, whose values it so cannot own. */
   depth = 0;
   calls = 0;
   at: Position = START;
@@ -47,7 +54,7 @@ export class Branch implements Context {
   cancelled = false;
   /** Interrupts whatever the branch is waiting for. */
   onCancel: (() => void) | undefined;
-  /** How many scopes enclose this branch. `depth` counts only the concurrent ones. */
+  /** How many scopes enclose this branch. */
   #nesting = 0;
 
   constructor(walk: Walk, path = "") {
@@ -65,7 +72,7 @@ export class Branch implements Context {
     const { calls, at, clock, replaying, cancelled } = this;
     const child = new Branch(this.walk, path);
     child.#nesting = this.#nesting + 1;
-    return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: this.depth + 1 });
+    return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: ++branchesStarted });
   }
 
   advanceClock(time: number | undefined): void {
@@ -87,8 +94,24 @@ export class Branch implements Context {
     });
   }
 
-  /** Runs the branch's code and never throws. Anything but a program's error or cancellation halts the walk. */
+  /** Runs the branch's code and then its clean-ups, and never throws. */
   run<T>(body: () => Eventual<T>): Eventual<BranchOutcome<T>> {
+    return after(this.#attempt(body), (outcome) => (this.cleanUps.length === 0 ? outcome : this.#cleanUp(outcome)));
+  }
+
+  /** A failed clean-up fails a branch that had succeeded. It does not stop the other clean-ups. */
+  async #cleanUp<T>(ending: BranchOutcome<T>): Promise<BranchOutcome<T>> {
+    let outcome = ending;
+    for (const cleanUp of this.cleanUps.splice(0).reverse()) {
+      if (this.walk.haltedBy) break;
+      const ran = await this.#attempt(() => cleanUp(ending.status));
+      if (outcome.status === "ok" && ran.status === "ok" && ran.value) outcome = { status: "failed", error: ran.value };
+    }
+    return outcome;
+  }
+
+  /** Anything but a program's error or cancellation halts the walk. */
+  #attempt<T>(body: () => Eventual<T>): Eventual<BranchOutcome<T>> {
     return recover<BranchOutcome<T>>(
       () => after(body(), (value) => ({ status: "ok", value })),
       (thrown) => {

@@ -1,20 +1,24 @@
 /** Every name that a program can use without declaring it. */
 import type { Json } from "../../protocol/base/canonical.ts";
-import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES } from "../library/signatures.ts";
-import { assertRecordable, mapFields, toJson } from "../runtime/data.ts";
+import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
+import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
 import { type Fn, type Value, fault } from "../runtime/values.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
-import type { Branch } from "./branch.ts";
+import { type Branch, CANCELLED } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
-import { runCheckpoint, runEffect, runLand, runSpawn } from "./effects.ts";
+import { runDefer } from "./defer.ts";
+import { runCheckpoint, runEffect, runLand, runSpawn, runWait } from "./effects.ts";
 import { GLOBALS, builtin } from "./globals.ts";
 import { runFanOut, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
 
+const arity = ({ params, options }: Signature): number => params.length + (options.size > 0 ? 1 : 0);
+
 function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
-  return builtin((args, branch) => run(parseArguments(kind, STEP_SIGNATURES[kind], args, branch), branch));
+  const signature = STEP_SIGNATURES[kind];
+  return builtin((args, branch) => run(parseArguments(kind, signature, args, branch), branch), arity(signature));
 }
 
 const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
@@ -24,7 +28,7 @@ const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
   builtin((args, branch) => {
     const { input } = parseArguments(name, signature, args, branch);
     return Object.freeze(name === "channel" ? input : { event: name, ...input });
-  }),
+  }, arity(signature)),
 );
 
 export const BUILTINS: ReadonlyMap<string, Value> = new Map(
@@ -36,7 +40,7 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
     ask: effect("ask"),
     checkpoint: step("checkpoint", runCheckpoint),
     sleep: effect("sleep"),
-    wait: effect("wait"),
+    wait: step("wait", runWait),
     waitUntil: step("waitUntil", runWaitUntil),
     notify: effect("notify"),
     monitor: effect("monitor"),
@@ -44,12 +48,12 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
     race: step("race", runRace),
     fanOut: step("fanOut", runFanOut),
     conclave: step("conclave", runConclave),
-    run: builtin((_args, { walk: { run } }) => Object.freeze({ id: run.runId, startedAt: run.pins.startedAt })),
+    run: builtin((_args, { walk: { run } }) => Object.freeze({ id: run.runId, startedAt: run.pins.startedAt }), 0),
   }),
 );
 
-function recordableJson(value: Value, name: string, branch: Branch): Json {
-  const json = toJson(value, name, branch);
+function recordableJson(value: Value, name: string, branch: Branch, copy = toJson): Json {
+  const json = copy(value, name, branch);
   assertRecordable(json, `the run's ${name}`, branch);
   return json;
 }
@@ -61,14 +65,25 @@ const COTAL_FUNCTIONS = {
   exec: effect("exec"),
   diff: effect("diff"),
   land: step("land", runLand),
+  child: effect("child"),
+  defer: step("defer", runDefer),
+  continueAsNew: builtin(([input = null], branch) => {
+    if (branch.path !== "") throw fault("L2032", "a branch cannot continue the run; return from the scope first");
+    branch.walk.continued = { input: recordableJson(input, "input", branch) };
+    // Unwinds the program without running its `catch` and `finally` blocks.
+    throw CANCELLED;
+  }, 1),
   output: builtin(([value], branch) => {
     if (branch.depth > 0) throw fault("L2032", "a branch cannot set the run's output");
     branch.walk.output = recordableJson(value, "output", branch);
     return undefined;
-  }),
+  }, 1),
 };
 
 /** Returns the value of `cotal` for one run. */
 export function cotalRecord(root: Branch): Value {
-  return Object.freeze({ input: recordableJson(root.walk.run.input ?? null, "input", root), ...COTAL_FUNCTIONS });
+  return Object.freeze({
+    input: recordableJson(root.walk.run.input ?? null, "input", root, toResult),
+    ...COTAL_FUNCTIONS,
+  });
 }

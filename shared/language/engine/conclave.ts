@@ -4,7 +4,7 @@
  * again. The `0` passed to `dispatch` and `requestFor` is the attempt number.
  */
 import type { Json } from "../../protocol/base/canonical.ts";
-import { toJson } from "../runtime/data.ts";
+import { toResult } from "../runtime/data.ts";
 import { type Value, callable } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
@@ -55,7 +55,7 @@ async function runBody(step: Step, body: Value): Promise<BranchOutcome<Json>> {
   child.depth = branch.depth;
   branch.onCancel = () => child.cancel();
   const outcome = await child.run(async () =>
-    toJson((await callable(body, "the body").call([channel], child)) ?? null, "the result of conclave", child),
+    toResult((await callable(body, "the body").call([channel], child)) ?? null, "the result of conclave", child),
   );
   branch.advanceClock(child.clock);
   return outcome;

@@ -42,6 +42,13 @@ export function runCheckpoint(args: Arguments, branch: Branch): Eventual<Value> 
   });
 }
 
+export function runWait(args: Arguments, branch: Branch): Eventual<Value> {
+  const { event, since } = args.input as EffectInputs["wait"];
+  if (since !== undefined && (event.event === "idle" || event.event === "down"))
+    throw fault("L3011", "`since` can be used only with message() and replied()");
+  return runEffect("wait", args, branch);
+}
+
 export function runLand(args: Arguments, branch: Branch): Eventual<Value> {
   if (args.input["via"] !== undefined && args.input["check"] !== undefined)
     throw fault("L3011", 'a pull request is not rebased, so `check` cannot be used with `via: "pr"`');

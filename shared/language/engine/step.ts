@@ -6,7 +6,7 @@
  */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { STEP_SIGNATURES } from "../library/signatures.ts";
-import { assertRecordable, canonicalFields, measure, toJson } from "../runtime/data.ts";
+import { assertRecordable, canonicalFields, measure, toResult } from "../runtime/data.ts";
 import { Halt, SIZE } from "../runtime/meter.ts";
 import { ProgramError, type Value, type ValueRecord } from "../runtime/values.ts";
 import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
@@ -117,6 +117,9 @@ export class Step {
       line,
     };
     const inherited = this.entry?.inherited;
+    // Tells the host which branches of a scope start late, which decides the posts that their waits may return.
+    const { concurrency } = this.input;
+    if (concurrency !== undefined) Object.assign(entry, { external: { concurrency } });
     return this.#append(
       Object.assign(entry, fields, inherited && { inherited }, restarts > 0 ? { restarts } : undefined),
     );
@@ -144,10 +147,10 @@ export class Step {
     return this.receive(inherited?.result ?? result ?? null);
   }
 
-  /** Returns a frozen copy of a recorded value. */
+  /** Returns the program's own copy of a recorded value. */
   receive(value: Json): Json {
     try {
-      const copy = toJson(value, "result", this.branch);
+      const copy = toResult(value, "result", this.branch);
       this.branch.meter.allocate(measure(copy, this.branch) * SIZE.character);
       return copy;
     } catch (thrown) {

@@ -55,6 +55,8 @@ export class Walk {
   readonly halted = deferred<void>();
   haltedBy: Halt | undefined;
   output: Json = null;
+  /** Set by `cotal.continueAsNew`. */
+  continued: { readonly input: Json } | undefined;
   /** Resolves when every append so far has succeeded or failed. */
   appended: Promise<void> = Promise.resolve();
   #nextSeq = 0;

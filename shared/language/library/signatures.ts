@@ -140,7 +140,11 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     ["prompt", "schema", "timeout", "onExpiry", "to", "change"],
   ),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
-  wait: signature({ event: { schema: Event } }, { name: optionalName, timeout: interval }, ["event", "timeout"]),
+  wait: signature(
+    { event: { schema: Event } },
+    { name: optionalName, timeout: { schema: Duration }, since: { schema: z.literal("start") } },
+    ["event", "timeout", "since"],
+  ),
   waitUntil: signature(
     { probe: { code: "L3045" } },
     {
@@ -194,6 +198,12 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },
     { name, check: command, via: { schema: LandArgs.shape.via } },
     ["change", "check", "via"],
+  ),
+  child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
+  defer: signature(
+    { body: { code: "L4011" } },
+    { name, timeout: { schema: Interval.refine((ms) => ms <= 3_600_000, "expected at most 1h") } },
+    ["kind", "name"],
   ),
 };
 

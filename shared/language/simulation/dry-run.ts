@@ -1,9 +1,12 @@
 /** Simulates a whole workflow run, with scripted answers and a virtual clock instead of real agents and endpoints. */
 import type { Json } from "../../protocol/base/canonical.ts";
+import { CODES } from "../codes.ts";
+import { diagnose } from "../diagnostics.ts";
+import { failure } from "../engine/outcomes.ts";
 import { execute } from "../execute.ts";
 import { describeSteps } from "../history.ts";
-import { resolvePins } from "../pins.ts";
-import type { Program } from "../program.ts";
+import { CHILD_LIMITS, resolvePins } from "../pins.ts";
+import { type Program, check, compile } from "../program.ts";
 import type { Diagnostic, EffectRequest, Host, RunResult, StepView } from "../types.ts";
 import { type Script, placeholder } from "./script.ts";
 import { Simulator } from "./simulator.ts";
@@ -15,6 +18,7 @@ export type SimulationOptions = {
   readonly defaults?: boolean | undefined;
   readonly seed?: string | undefined;
   readonly startedAt?: number | undefined;
+  readonly languageVersion?: string | undefined;
 };
 
 export type SimulatedLog = {
@@ -36,14 +40,65 @@ export type Simulation = {
   readonly unused: readonly string[];
 };
 
+/** What a simulated run shares with its children and with the runs that continue it. */
+type Shared = {
+  readonly script: Script;
+  readonly defaults: boolean | undefined;
+  readonly languageVersion: string | undefined;
+  readonly uses: Map<string, number>;
+  children: number;
+  /** The first step that had no answer. */
+  unscripted?: Diagnostic;
+};
+type Start = { readonly input: Json; readonly seed: string; readonly startedAt: number; readonly depth: number };
+type Simulated = Pick<Simulation, "result" | "steps" | "logs" | "elapsed">;
+
+const RUN_ID = "simulation";
+const MAX_CONTINUATIONS = 100;
+
 export async function dryRun(program: Program, options: SimulationOptions = {}): Promise<Simulation> {
-  const { input = null, script = new Map<string, never>(), defaults, seed, startedAt = 0 } = options;
-  const runId = "simulation";
-  const simulator = new Simulator(script, startedAt, defaults);
+  const { input = null, script = new Map<string, never>(), defaults, seed = RUN_ID, startedAt = 0 } = options;
+  const shared: Shared = { script, defaults, languageVersion: options.languageVersion, uses: new Map(), children: 0 };
+  const simulated = await simulateChain(program, { input, seed, startedAt, depth: 0 }, shared);
+  return { runId: RUN_ID, ...simulated, unused: [...script.keys()].filter((label) => !shared.uses.has(label)) };
+}
+
+/** Simulates a run and those that continue it, on one timeline. */
+async function simulateChain(program: Program, first: Start, shared: Shared): Promise<Simulated> {
+  const steps: StepView[] = [];
+  const logs: SimulatedLog[] = [];
+  for (let count = 1, start = first; ; count += 1) {
+    const run = await simulateRun(program, start, shared);
+    const offset = steps.length;
+    for (const step of run.steps) steps.push({ ...step, entry: { ...step.entry, seq: step.entry.seq + offset } });
+    for (const log of run.logs) logs.push({ ...log, afterSteps: log.afterSteps + offset });
+    const at = start.startedAt + run.elapsed;
+    const timeline = { steps, logs, elapsed: at - first.startedAt };
+    const continued = run.result.state === "completed" ? run.result.continued : undefined;
+    if (continued === undefined) return { ...timeline, result: run.result };
+    if (count > MAX_CONTINUATIONS) {
+      const message = `the simulation stopped after the run had continued ${MAX_CONTINUATIONS} times`;
+      return {
+        ...timeline,
+        result: { state: "failed", error: diagnose(program, { code: "L6002", message }), open: [] },
+      };
+    }
+    logs.push({ text: "Continued as a new run.", line: 0, at, afterSteps: steps.length });
+    start = { ...first, input: continued.input, seed: `${first.seed}/${count}`, startedAt: at };
+  }
+}
+
+async function simulateRun(program: Program, start: Start, shared: Shared): Promise<Simulated> {
+  const { input, seed, startedAt } = start;
+  const simulator = new Simulator(shared.script, startedAt, shared.defaults, shared.uses);
   const logs: SimulatedLog[] = [];
   let afterSteps = 0;
   const host: Host = {
     now: () => simulator.now(),
+    prepare: (request) =>
+      request.kind === "child" && ![request.key, request.name, request.kind].some((label) => shared.script.has(label))
+        ? simulateChild(program, request, start, shared)
+        : undefined,
     perform: (request) => simulator.perform(request),
     cancel: (request) => simulator.cancel(request),
     append: (entry) => {
@@ -52,30 +107,54 @@ export async function dryRun(program: Program, options: SimulationOptions = {}):
     },
     log: ({ text, line, at }) => logs.push({ text, line, at, afterSteps }),
   };
-  const run = { runId, pins: resolvePins(runId, startedAt, { seed }), input, journal: simulator.journal };
-  const result = await simulator.drive(execute(program, run, host));
-  const { unscripted } = simulator;
-  return {
-    runId,
-    // An unscripted step only suspends the run (`released`). Report that as a failure that names the step.
-    result:
-      unscripted && result.state === "released"
-        ? { ...result, state: "failed", error: unscriptedError(result.error, unscripted) }
-        : result,
-    steps: await describeSteps(program, run),
-    logs,
-    elapsed: simulator.time - startedAt,
-    unused: [...script.keys()].filter((label) => !simulator.uses.has(label)),
+  const run = {
+    runId: RUN_ID,
+    pins: resolvePins(RUN_ID, startedAt, { seed, languageVersion: shared.languageVersion }),
+    input,
+    journal: simulator.journal,
   };
+  let result = await simulator.drive(execute(program, run, host));
+  // An unscripted step only suspends the run (`released`). Report that as a failure that names the step.
+  if (simulator.unscripted && result.state === "released") {
+    shared.unscripted ??= unscriptedError(result.error, simulator.unscripted);
+    result = { ...result, state: "failed", error: shared.unscripted };
+  }
+  return { result, steps: await describeSteps(program, run), logs, elapsed: simulator.time - startedAt };
+}
+
+/** Returns the child's outcome in the form of a scripted answer, or null if one of its steps has no answer. */
+async function simulateChild(
+  program: Program,
+  { input: { input, source }, key, name, startedAt }: EffectRequest<"child">,
+  parent: Start,
+  shared: Shared,
+): Promise<Json> {
+  if (parent.depth >= CHILD_LIMITS.depth || (shared.children += 1) > CHILD_LIMITS.count)
+    return { error: failure("L4029").error };
+  const invalid = source === undefined ? undefined : check(source, name).find(({ severity }) => severity === "error");
+  if (invalid) return { error: { code: "L4000", kind: "bad-request", message: invalid.message } };
+  const start = { input, seed: `${parent.seed}${key}`, startedAt, depth: parent.depth + 1 };
+  const { result, elapsed } = await simulateChain(
+    source === undefined ? program : compile(source, name),
+    start,
+    shared,
+  );
+  if (shared.unscripted) return null;
+  if (result.state === "completed") return { result: result.output, after: elapsed };
+  const message = `the child run ${RUN_ID} failed${"error" in result ? `: ${result.error.message}` : ""}`;
+  return { error: { code: "L4027", kind: "failed", message }, after: elapsed };
 }
 
 function unscriptedError(refusal: Diagnostic, request: EffectRequest): Diagnostic {
   const label = request.name || request.kind;
   const example = JSON.stringify({ [label]: { result: placeholder(request) } });
+  const message = `the simulation has no answer for the step ${label}`;
   return {
     ...refusal,
     code: "L6001",
-    message: `the simulation has no answer for the step ${label}`,
+    title: CODES.L6001[0],
+    message,
+    cause: message,
     fix: `pass --script '${example}', or --defaults for placeholder answers`,
   };
 }

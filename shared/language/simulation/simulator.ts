@@ -23,7 +23,7 @@ type Permits = { turns: number; readonly until: number };
 export class Simulator implements Host {
   readonly journal: JournalEntry[] = [];
   /** How often each entry of the script has been used. */
-  readonly uses = new Map<string, number>();
+  readonly uses: Map<string, number>;
   /** The first effect that had no answer. */
   unscripted: EffectRequest | undefined;
   time: number;
@@ -35,7 +35,8 @@ export class Simulator implements Host {
   readonly #agents = new Map<string, Permits>();
   readonly #despawned = new Set<string>();
 
-  constructor(script: Script, startedAt: number, usePlaceholders = false) {
+  constructor(script: Script, startedAt: number, usePlaceholders = false, uses = new Map<string, number>()) {
+    this.uses = uses;
     this.#script = script;
     this.time = startedAt;
     this.#usePlaceholders = usePlaceholders;
@@ -125,6 +126,9 @@ export class Simulator implements Host {
       this.uses.set(label, used + 1);
       return answers[Math.min(used, answers.length - 1)];
     }
+    // `dryRun` has simulated the child run, and recorded its outcome as the answer.
+    if (request.kind === "child" && request.external !== undefined)
+      return (request.external as Answer | null) ?? undefined;
     // An empty answer succeeds at once. Effects that have no placeholder, such as `spawn`, need no scripted answer.
     return this.#usePlaceholders || placeholder(request) === undefined ? {} : undefined;
   }

@@ -22,6 +22,9 @@ export const workflowKey = {
   output: (runId: string, hash: string) => `data.${idToken(runId)}.output.${digestHex(hash)}`,
   retry: (runId: string, requestId: string) => `data.${idToken(runId)}.retry.${idToken(requestId)}`,
   log: (runId: string) => `data.${idToken(runId)}.log`,
+  posts: (runId: string) => `data.${idToken(runId)}.posts`,
+  child: (runId: string, childId: string) => `data.${idToken(runId)}.child.${idToken(childId)}`,
+  descendants: (runId: string) => `data.${idToken(runId)}.descendants`,
   chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
   chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
   start: (id: string) => `start.${id}`,
@@ -47,17 +50,27 @@ export const RunEnd = z.object({
   at: count,
   error: RunError.optional(),
   by: z.string().optional(),
+  /** The run that continues this one. */
+  continuedAs: z.string().optional(),
+  /** Marks a run that was created to continue another, which then ended in a different way. */
+  abandoned: z.boolean().optional(),
 });
 export type RunEnd = z.infer<typeof RunEnd>;
 
 /** Decides who drives a run and how it ended. Every change is a compare-and-set. */
 export const RunRow = z.looseObject({
-  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true }).shape,
+  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, continuedAs: true }).shape,
   v: z.literal(1),
   /** Distinguishes the starter from a later actor of the same name. */
   starterUid: z.string(),
   /** The run's `revision` pin. The specification's record of the other pins allows no more fields. Absent means 0. */
   revision: count.optional(),
+  /** For a child run: the run at the top of its tree, and the number of levels below it. */
+  tree: z.object({ root: z.string(), depth: count }).optional(),
+  /** The chat stream's last sequence when the run, or the first run that it continues or forks, was started. */
+  postsAfter: count.optional(),
+  /** Describes the latest clean-ups that failed or did not finish, also in the runs that this one continues. */
+  failedCleanUps: z.array(z.string()).optional(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
   /** The W3C trace contexts of the run's span and of the request that started it. Absent if tracing was off. */
@@ -87,12 +100,44 @@ export type RunRow = z.infer<typeof RunRow>;
 export const PrunedRow = z.object({ pruned: z.string() });
 
 export function summariseRun(row: RunRow): RunSummary {
-  const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, end, paused } = row;
-  const fixed = { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom };
-  if (end !== undefined) return { ...fixed, state: end.state, endedAt: end.at, error: end.error, cancelledBy: end.by };
+  const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom, end, paused } =
+    row;
+  const fixed = { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom };
+  if (end !== undefined) {
+    const { state, at: endedAt, by: cancelledBy, continuedAs } = end;
+    return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, continuedAs };
+  }
   if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
   return { ...fixed, state: row.wake === undefined ? "running" : "waiting", error: row.retry?.error };
 }
+
+/** Failed clean-ups are part of the error, even of a completed run, so that every client shows them. */
+export function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunError | undefined {
+  const unreported = failedCleanUps.filter((message) => message !== end?.error?.message);
+  if (unreported.length === 0) return end?.error;
+  if (end?.error !== undefined) return { ...end.error, message: [end.error.message, ...unreported].join("; ") };
+  return { code: "L4028", message: unreported.join("; "), next: `see what is left to do with cotal run show ${runId}` };
+}
+
+/** A position in the chat stream, and the later posts that waits have already returned. */
+const Cursor = z.object({ after: count, skip: z.array(count) });
+export type Cursor = z.infer<typeof Cursor>;
+
+/** What a run's waits take over from the run that it continues or forks. */
+export const PostsRow = z.object({
+  /** The first ids of the chains of runs whose posts count as this run's own. */
+  chains: z.array(z.string()),
+  /** Where a wait begins if it has no previous step. */
+  first: Cursor.optional(),
+  /** Where waits with `since: "start"` go on, by event. */
+  queues: z.record(z.string(), Cursor),
+});
+export type PostsRow = z.infer<typeof PostsRow>;
+
+/** Stored with the parent: how a child run ended or, without `end`, that the parent has stopped it. Create-only. */
+export const ChildRow = z.object({ end: RunEnd.optional(), output: z.unknown().optional() });
+/** Every run that has been started below a run, at any depth. */
+export const DescendantsRow = z.object({ runs: z.array(z.string()) });
 
 export const ProgramRow = z.object({ source: z.string(), input: z.unknown() });
 export type ProgramRow = z.infer<typeof ProgramRow>;

@@ -45,6 +45,15 @@ export const RunSummary = z.object({
   /** The name of the schedule that started the run. */
   schedule: z.string().optional(),
   forkedFrom: z.object({ run: runId, step: z.string() }).optional(),
+  /** For a child run: the run and the step that started it. */
+  parent: unlisted(z.object({ run: runId, step: z.string() })),
+  /** The run that this one continues. */
+  continuedFrom: unlisted(runId),
+  /**
+   * The run that continues this one. In a listing, this run is then `completed` although the work may go on. Elsewhere
+   * the state, error and output are those of the latest run that continues it.
+   */
+  continuedAs: unlisted(runId),
 });
 export type RunSummary = z.infer<typeof RunSummary>;
 
@@ -90,6 +99,8 @@ export const RunStep = z.object({
   endedAt: count.optional(),
   /** When the step stops waiting. */
   deadline: count.optional(),
+  /** The run that a `child` step started. */
+  child: unlisted(runId),
   /** What a finished `turn` or `ask` used. */
   usage: unlisted(Usage),
 });

@@ -192,6 +192,21 @@ test("after a restore, results are readable and an unfinished run waits to be re
   );
   await space.untilState(runId, "waiting");
   const { steps } = await space.runs.steps(runId);
+  const parent =
+    await space.start(`if (cotal.input !== "child") { cotal.output(await cotal.child("child", { name: "sub" })); } else {
+    await wait(message("restore", { matches: "old" }), { since: "start" });
+    await sleep("5ms");
+    await checkpoint("go", "Go?");
+    cotal.output([(await wait(message("restore"))).text, (await wait(message("restore", { matches: "old" }), { since: "start" })).text]);
+  }`);
+  await space.untilPending(parent, "sub");
+  const child = (await space.runs.steps(parent)).steps[0]?.child ?? "";
+  await until("the child exists", () => space.runs.get(child).then(Boolean, () => false));
+  await space.untilState(child, "waiting");
+  // The first two posts are stored before the child's checkpoint begins, because it waits for the second.
+  for (const text of ["unrelated", "old 1"]) await space.session.send("restore", text);
+  await space.untilPending(child, "go");
+  await space.session.send("restore", "old 2");
   const backup = join(space.folder, "backup");
   await space.plane.json("backup", "main", backup);
 
@@ -215,4 +230,8 @@ test("after a restore, results are readable and an unfinished run waits to be re
   expect((await runs.result(runId)).state).toBe("completed");
   const admission = await host.store.admission.require(`admission.v1.workflow.${runId}`, Admission);
   expect(admission.value.provenance).toMatchObject({ kind: "operator", by: session.me.id });
+
+  await runs.resume(parent);
+  await runs.answer(child);
+  expect(await runs.result(parent)).toMatchObject({ state: "completed", output: ["old 2", "old 2"] });
 });

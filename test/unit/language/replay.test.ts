@@ -52,8 +52,8 @@ test("the sample programs use every effect and scope", () => {
   expect(Object.keys(STEP_SIGNATURES).filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
 });
 
-function randomBranch(random: SeededRandom, depth: number): string {
-  const branch = (): string => randomBranch(random, depth - 1);
+function randomBranch(random: SeededRandom, depth: number, withCleanUps: boolean): string {
+  const branch = (): string => randomBranch(random, depth - 1, withCleanUps);
   const pause = (): string => `sleep(randomInt(1, 4) + "s")`;
   const scopes = [
     () => `parallel({ a: ${branch()}, b: ${branch()} })`,
@@ -62,16 +62,18 @@ function randomBranch(random: SeededRandom, depth: number): string {
     pause,
   ];
   const step = depth > 0 ? random.pick(scopes)() : random.pick([pause(), pause(), pause(), "null"]);
-  const body = `const value = await ${step}; ${random.chance(0.4) ? `await ${pause()};` : ""}
+  const cleanUp = `await cotal.defer(${random.pick(["() => sleep('1s')", "() => assert(random() < 0.8)", `() => ${pause()}`])},
+    { name: "tidy", timeout: "2500ms" });`;
+  const body = `${withCleanUps && random.chance(0.4) ? cleanUp : ""} const value = await ${step}; ${random.chance(0.4) ? `await ${pause()};` : ""}
     if (random() < 0.15) { throw [now(), random()]; } return [value, now(), random()];`;
   return `async () => { ${random.chance(0.5) ? body : `try { ${body} } catch (error) { return error; }`} }`;
 }
 
-test("F2.09 random nested scopes with ties and failures give the same result after random stops", async () => {
+test("F2.09 random nested scopes with ties, failures and clean-ups give the same result after random stops", async () => {
   const random = seeded(TEST_SEED);
   for (let count = 0; count < runs(500); count += 1) {
     const program = compile(
-      `try { cotal.output(await (${randomBranch(random, 3)})()); } catch (error) { cotal.output(error); }`,
+      `try { cotal.output(await (${randomBranch(random, 3, count % 2 === 1)})()); } catch (error) { cotal.output(error); }`,
     );
     const pins = { seed: String(count), yieldEvery: random.pick([5, 1024]) };
     const uninterrupted = new TestHost({}, pins);

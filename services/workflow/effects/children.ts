@@ -1,0 +1,134 @@
+/**
+ * `cotal.child`: starts another run and waits for its output.
+ *
+ * Invariants
+ * 1. The child's id follows from the step's request id, so a repeated step finds the same child.
+ * 2. One create-only row, stored with the parent, says how the child ended or that the parent has stopped it. A child
+ *    checks that row whenever it is loaded, so one that was created too late to be cancelled cancels itself.
+ */
+import pLimit from "p-limit";
+import type { z } from "zod";
+import { retryOnConflict } from "../../../shared/broker/errors.ts";
+import { CHILD_LIMITS } from "../../../shared/language/pins.ts";
+import type { EffectRequest } from "../../../shared/language/types.ts";
+import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import {
+  ChildRow,
+  DescendantsRow,
+  OutputRow,
+  type RunRow,
+  errorOfEnded,
+  workflowKey,
+} from "../../../shared/protocol/run/rows.ts";
+import type { HostContext } from "../context.ts";
+import { RunRevoked, assertNotRevoked } from "../driver/admission.ts";
+import { cancelChain } from "../driver/cancel.ts";
+import { assertCapacity, createLinkedRun, derivedRunId } from "../driver/create.ts";
+import { endAsRevoked } from "../driver/revocations.ts";
+import { chainOf, latestRun } from "../store/chains.ts";
+import { readProgram } from "../store/programs.ts";
+import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
+import { failedStep } from "./failures.ts";
+
+const COUNT_ATTEMPTS = 8;
+/** Children that start together would otherwise keep conflicting on the list of descendants. */
+const oneAtATime = pLimit(1);
+
+const childIdOf = (requestId: string): string => derivedRunId(requestId);
+
+export const child: Effect<"child"> = {
+  prepare: async (_run, { requestId }) => ({ run: childIdOf(requestId) }),
+  advance: async (run, request) => {
+    const { host, row } = run;
+    const runId = childIdOf(request.requestId);
+    const outcome = await outcomeOf(run, request);
+    if (outcome !== undefined) return outcome;
+    const refusal = (await host.table.read(runId)) === undefined ? await startChild(run, request, runId) : undefined;
+    return refusal ?? waiting({ watches: [host.store.workflow.watch(workflowKey.child(row.runId, runId), 0)] });
+  },
+  peek: outcomeOf,
+  stop: async ({ host, row }, { requestId }) => {
+    const runId = childIdOf(requestId);
+    await host.store.workflow.create(workflowKey.child(row.runId, runId), {});
+    await stopChild(host, row.runId, runId);
+  },
+};
+
+async function outcomeOf({ host, row }: EffectContext, { requestId }: EffectRequest<"child">) {
+  const run = childIdOf(requestId);
+  const { end, output } = (await host.store.workflow.read(workflowKey.child(row.runId, run), ChildRow))?.value ?? {};
+  if (end === undefined) return undefined;
+  if (end.state === "completed") return succeeded(output, end.at);
+  const what = end.state === "failed" ? "failed" : `was cancelled by ${end.by}`;
+  const message = `the child run ${run} ${what}${end.error === undefined ? "" : `: ${end.error.message}`}`;
+  const { error } = failedStep({ code: end.state, message }, "L4027");
+  const detail = { run, ...(end.error && { code: end.error.code }) };
+  return { status: "failed", error: { ...error, detail }, endedAt: end.at } as const;
+}
+
+/** Returns the step's failure if a limit forbids the child. */
+async function startChild(
+  run: EffectContext,
+  request: EffectRequest<"child">,
+  runId: string,
+): Promise<Progress | undefined> {
+  const { host, row } = run;
+  const tree = { root: row.tree?.root ?? row.runId, depth: (row.tree?.depth ?? 0) + 1 };
+  const refuse = (message: string): Progress => failedStep({ code: ErrorCode.ResourceExhausted, message }, "L4029");
+  if (tree.depth > CHILD_LIMITS.depth) return refuse(`child runs are nested more than ${CHILD_LIMITS.depth} deep`);
+  try {
+    assertCapacity(host);
+  } catch (error) {
+    return failedStep(toCotalError(error), "L4029");
+  }
+  if (!(await oneAtATime(addDescendant, host, tree.root, runId)))
+    return refuse(`run ${tree.root} and its children have already started ${CHILD_LIMITS.count} child runs`);
+  const { input, source = (await readProgram(host.store, row)).source } = request.input;
+  const name = request.input.source === undefined ? row.name : request.name;
+  const parent = { run: row.runId, step: request.key };
+  await createLinkedRun(run, { runId, name, parent, tree }, { program: { source, input } });
+  return undefined;
+}
+
+/** Returns false if the tree is full. Safe to repeat. */
+function addDescendant({ store: { workflow } }: HostContext, root: string, runId: string): Promise<boolean> {
+  const key = workflowKey.descendants(root);
+  return retryOnConflict(COUNT_ATTEMPTS, async () => {
+    const found = await workflow.read(key, DescendantsRow);
+    const runs = found?.value.runs ?? [];
+    if (runs.includes(runId)) return true;
+    if (runs.length >= CHILD_LIMITS.count) return false;
+    await workflow.write(key, { runs: [...runs, runId] }, found?.revision ?? 0);
+    return true;
+  });
+}
+
+async function stopChild(host: HostContext, parentId: string, runId: string): Promise<void> {
+  try {
+    await assertNotRevoked(host.store, parentId);
+  } catch (error) {
+    if (!(error instanceof RunRevoked)) throw error;
+    const latest = await latestRun(host.table, runId);
+    if (latest !== undefined) await endAsRevoked(host, latest, error);
+  }
+  await cancelChain(host, runId, { by: `run ${parentId}` });
+}
+
+/** Ends a child run whose parent has stopped it. Returns whether it did. */
+export async function endIfStopped(host: HostContext, { runId, parent }: RunRow): Promise<boolean> {
+  if (parent === undefined) return false;
+  const found = await host.store.workflow.read(workflowKey.child(parent.run, chainOf(runId)), ChildRow);
+  if (found === undefined || found.value.end !== undefined) return false;
+  await stopChild(host, parent.run, runId);
+  return true;
+}
+
+/** Tells the parent, if there is one, how a run ended. A run that has continued leaves that to the next one. */
+export async function reportToParent({ store: { workflow }, table }: HostContext, row: RunRow): Promise<void> {
+  const { runId, parent, end } = row;
+  if (parent === undefined || end === undefined || end.continuedAs !== undefined || end.abandoned === true) return;
+  if ((await table.read(parent.run)) === undefined) return;
+  const stored = await workflow.read(workflowKey.output(runId, row.programHash), OutputRow);
+  const outcome: z.infer<typeof ChildRow> = { end: { ...end, error: errorOfEnded(row) }, output: stored?.value.output };
+  await workflow.create(workflowKey.child(parent.run, chainOf(runId)), outcome);
+}

@@ -1,0 +1,176 @@
+/**
+ * Works out which posts a `wait` may return. Everything here follows from the journal, where each wait records the
+ * sequence of the post that it matched, so no other step has to read the chat stream's position.
+ */
+import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/leader.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
+import { type JournalEntry, keyOf } from "../../../shared/language/index.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { readDelivery } from "../../../shared/protocol/chat/message.ts";
+import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { Store } from "../store/store.ts";
+import type { EffectContext } from "./effect.ts";
+
+/** `queue` identifies the event of a wait with `since: "start"`. */
+type WaitRecord = { readonly after: number; readonly queue?: string; readonly matched?: number };
+type Wait = WaitRecord & { readonly step: JournalEntry };
+
+const inherited = new WeakMap<RunRow, PostsRow>();
+
+export async function inheritedPosts({ workflow }: Store, row: RunRow): Promise<PostsRow> {
+  if (row.continuedFrom === undefined && row.forkedFrom === undefined) return { chains: [], queues: {} };
+  const posts = inherited.get(row) ?? (await workflow.read(workflowKey.posts(row.runId), PostsRow))?.value;
+  if (posts !== undefined) inherited.set(row, posts);
+  return posts ?? { chains: [], queues: {} };
+}
+
+export const lastPost = async ({ nc, space }: Store): Promise<number> =>
+  (await streamState(nc, spaceNames(space).chat)).lastSeq;
+
+/** The latest entry of each step, in the order in which the steps began. */
+function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {
+  const bySeq: JournalEntry[] = [];
+  for (const entry of entries) bySeq[entry.seq] = entry;
+  return bySeq.filter(Boolean);
+}
+
+const waitsOf = (steps: readonly JournalEntry[]): Wait[] =>
+  steps.filter(({ kind }) => kind === "wait").map((step) => ({ ...(step.external as WaitRecord), step }));
+
+const isWithin = (scope: string, path: string): boolean => scope === path || scope.startsWith(`${path}/`);
+/** The path of the branch that contains a step or, given a branch's path, the key of its scope. */
+export const parentOf = (key: string): string => key.slice(0, key.lastIndexOf("/"));
+
+/** Whether two branches can run at the same time. */
+export function areConcurrent(scope: string, other: string): boolean {
+  const [left, right] = [scope.split("/"), other.split("/")];
+  const index = left.findIndex((part, at) => part !== right[at]);
+  return index > 0 && left[index]?.startsWith("b:") === true && !left[index - 1]?.startsWith("waitUntil");
+}
+
+/**
+ * Returns the waits whose post the program has received. A wait in a branch that lost a race is not among them, unless
+ * that branch went on to another step.
+ */
+function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[] {
+  const losers = new Set(steps.flatMap((step) => step.cancel?.losers.map((key) => `${keyOf(step)}/b:${key}`) ?? []));
+  const isDiscarded = ({ scope, seq }: JournalEntry): boolean => {
+    let loser = scope;
+    while (loser !== "" && !losers.has(loser)) loser = parentOf(parentOf(loser));
+    if (loser === "") return false;
+    const follows = (next: JournalEntry): boolean =>
+      next.seq > seq && isWithin(next.scope, loser) && !areConcurrent(scope, next.scope) && !isCleanUp(next);
+    return !steps.some(follows);
+  };
+  return waits.filter(({ matched, step }) => matched !== undefined && !isDiscarded(step));
+}
+
+const isCleanUp = ({ kind, scope }: JournalEntry): boolean => kind === "defer" || scope.includes("/defer:");
+const matchesOf = (waits: readonly Wait[]): number[] => waits.flatMap(({ matched }) => matched ?? []);
+
+/** Whether a wait with `since: "start"` for this event has returned the post. */
+export function isTaken({ entries }: EffectContext, queue: string, seq: number): boolean {
+  const steps = stepsOf(entries);
+  return (
+    received(
+      steps,
+      waitsOf(steps).filter((wait) => wait.queue === queue && wait.matched === seq),
+    ).length > 0
+  );
+}
+
+/** Where the next wait with `since: "start"` for this event begins. All branches share the position. */
+export async function queueCursor(run: EffectContext, queue: string): Promise<Cursor> {
+  const steps = stepsOf(run.entries);
+  const waits = waitsOf(steps).filter((wait) => wait.queue === queue);
+  const base = (await inheritedPosts(run.host.store, run.row)).queues[queue] ?? {
+    after: run.row.postsAfter ?? (await positionAt(run, run.spec.pins.startedAt)),
+    skip: [],
+  };
+  const taken = new Set(matchesOf(received(steps, waits)));
+  const after = Math.min(
+    Math.max(base.after, ...taken),
+    // A post that a losing branch matched is returned again, and one that a pending wait has found may be.
+    ...matchesOf(waits).flatMap((seq) => (taken.has(seq) ? [] : seq - 1)),
+    ...waits.flatMap((wait) => (wait.step.state === "pending" ? wait.after : [])),
+  );
+  return { after, skip: [...base.skip, ...taken].filter((seq) => seq > after) };
+}
+
+/** Where an ordinary wait in the branch `scope` begins, or at `limit` if that is earlier. */
+export async function branchCursor(run: EffectContext, scope: string, limit = Infinity): Promise<Cursor> {
+  const steps = stepsOf(run.entries);
+  const waits = waitsOf(steps);
+  const { first } = await inheritedPosts(run.host.store, run.row);
+  const { previous, isQueued } = previousStep(steps, scope);
+  const after = Math.min(
+    limit,
+    previous ? await positionOf(run, previous, waits) : (first?.after ?? run.row.postsAfter ?? 0),
+  );
+  // Concurrent branches each receive a post, except one that began only when another had ended.
+  const earlier = waits.filter(
+    ({ matched = 0, step }) => matched > after && (isQueued || !areConcurrent(scope, step.scope)),
+  );
+  return { after, skip: [...(first?.skip ?? []), ...matchesOf(received(steps, earlier))].filter((seq) => seq > after) };
+}
+
+/** A branch's first step comes after the step before its scope. `isQueued`: the branch had to wait for a free slot. */
+function previousStep(steps: readonly JournalEntry[], scope: string) {
+  let isQueued = false;
+  for (let path = scope, before = Infinity; ;) {
+    const previous = steps.findLast((step) => step.scope === path && step.seq < before && step.kind !== "defer");
+    if (previous !== undefined || path === "") return { previous, isQueued };
+    const [key, branch] = [parentOf(path), path.slice(path.lastIndexOf("/b:") + 3)];
+    path = parentOf(key);
+    const enclosing = steps.findLast((step) => step.scope === path && keyOf(step) === key);
+    // A clean-up is registered long before it starts.
+    before = enclosing === undefined || enclosing.kind === "defer" ? Infinity : enclosing.seq;
+    const slots = isObject(enclosing?.external) ? Number(enclosing.external["concurrency"]) : Infinity;
+    isQueued ||= (enclosing?.branches?.indexOf(branch) ?? 0) >= slots;
+  }
+}
+
+/** The position of a wait's match, or else of a step's start. A scope's waits may have matched earlier posts. */
+async function positionOf(run: EffectContext, step: JournalEntry, waits: readonly Wait[]): Promise<number> {
+  const matched = waits.findLast((wait) => wait.step === step)?.matched;
+  if (matched !== undefined) return matched;
+  const key = keyOf(step);
+  const inner = matchesOf(waits.filter((wait) => wait.step.seq > step.seq && isWithin(wait.step.scope, key)));
+  return Math.min(await positionAt(run, step.startedAt), ...inner.map((seq) => seq - 1));
+}
+
+/**
+ * Returns the sequence after which posts were stored at or after a time. It searches back from the end. The broker's
+ * own search by time is not used, because some 2.12 releases get it wrong next to deleted messages.
+ */
+async function positionAt(run: EffectContext, time: number): Promise<number> {
+  const { store } = run.host;
+  const [stream, filter] = [spaceNames(store.space).chat, spaceSubjects(store.space).chatAll];
+  let [low, high] = [run.row.postsAfter ?? 0, await lastPost(store)];
+  for (let stride = 1; low < high; stride *= 4) {
+    const middle = Math.max(Math.floor((low + high) / 2), high - stride);
+    const entry = await leaderNext(store.nc, stream, filter, middle + 1);
+    if (entry === undefined || entry.seq > high || postedAt(run, entry) >= Math.floor(time)) high = middle;
+    else low = entry.seq;
+  }
+  return high;
+}
+
+/** A restore stores every post again, so for those the sender's timestamp is the only record of the time. */
+function postedAt({ admission }: EffectContext, { subject, data, timeMs }: StoredEntry): number {
+  if (admission.provenance.kind !== "operator" || timeMs > admission.admittedAt) return timeMs;
+  const read = readDelivery(subject, data);
+  return read.ok ? Math.min(read.delivery.message.ts, timeMs) : timeMs;
+}
+
+/** What the run that continues this one needs, so that it misses no post and gets none again. */
+export async function postsToInherit(run: EffectContext): Promise<PostsRow> {
+  const { chains, queues } = await inheritedPosts(run.host.store, run.row);
+  const posts: PostsRow = { chains, first: await branchCursor(run, ""), queues: { ...queues } };
+  for (const queue of new Set(waitsOf(stepsOf(run.entries)).flatMap((wait) => wait.queue ?? []))) {
+    posts.queues[queue] = await queueCursor(run, queue);
+  }
+  return posts;
+}
