@@ -13,6 +13,7 @@ import {
   planFork,
   resolvePins,
 } from "../../../shared/language/index.ts";
+import { stepNameOf } from "../../../shared/language/library/step-name.ts";
 import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
 import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -120,7 +121,9 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
   const row = await requireRun(host, caller, args.runId);
   const parent = await readRunState(host.store, row);
   const { source = parent.source, key } = args;
-  const named = [...foldJournal(parent.journal)].filter(([, entry]) => entry.name === args.step).map(([step]) => step);
+  const named = [...foldJournal(parent.journal)]
+    .filter(([, entry]) => [args.step, stepNameOf(args.step)].includes(entry.name))
+    .map(([step]) => step);
   if (named.length > 1) {
     throw badRequest(`${named.length} steps are named ${args.step}`, `pass the key of one, such as ${named.at(-1)}`);
   }

@@ -8,7 +8,7 @@ import { describeSteps } from "../history.ts";
 import { CHILD_LIMITS, resolvePins } from "../pins.ts";
 import { type Program, check, compile } from "../program.ts";
 import type { Diagnostic, EffectRequest, Host, RunResult, StepView } from "../types.ts";
-import { type Script, placeholder } from "./script.ts";
+import { type Script, labelFor, placeholder } from "./script.ts";
 import { Simulator } from "./simulator.ts";
 
 export type SimulationOptions = {
@@ -96,7 +96,7 @@ async function simulateRun(program: Program, start: Start, shared: Shared): Prom
   const host: Host = {
     now: () => simulator.now(),
     prepare: (request) =>
-      request.kind === "child" && ![request.key, request.name, request.kind].some((label) => shared.script.has(label))
+      request.kind === "child" && labelFor(shared.script, request) === undefined
         ? simulateChild(program, request, start, shared)
         : undefined,
     perform: (request) => simulator.perform(request),

@@ -5,6 +5,7 @@ import { badRequest } from "../../protocol/base/errors.ts";
 import { isObject } from "../../protocol/base/json.ts";
 import { Duration } from "../library/duration.ts";
 import { describeInvalid } from "../library/signatures.ts";
+import { stepNameOf } from "../library/step-name.ts";
 import { mapFields } from "../runtime/data.ts";
 import type { AnswerSchema, EffectRequest, FieldType } from "../types.ts";
 
@@ -26,6 +27,12 @@ export type Answer = z.infer<typeof Answer>;
 
 /** Answers by step key, name or kind. They are used in order, and the last one repeats. */
 export type Script = ReadonlyMap<string, readonly Answer[]>;
+
+/** Finds a step's entry in the script: under its key, then its name as recorded or as written, then its kind. */
+export function labelFor(script: Script, { key, name, kind }: EffectRequest): string | undefined {
+  const written = [...script.keys()].find((label) => stepNameOf(label) === name);
+  return [key, name, written, kind].find((label) => label !== undefined && script.has(label));
+}
 
 const EXAMPLE = 'write it like {"review": [{"result": {"approved": false}, "after": "5m"}, {"error": "no quota"}]}';
 

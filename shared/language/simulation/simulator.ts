@@ -13,7 +13,7 @@ import type {
   JsonRecord,
   RunResult,
 } from "../types.ts";
-import { type Answer, type Script, placeholder } from "./script.ts";
+import { type Answer, type Script, labelFor, placeholder } from "./script.ts";
 
 type Timed = Completion & { readonly endedAt: number };
 type Timer = { readonly outcome: Timed; readonly fire: (outcome: Timed) => void };
@@ -117,11 +117,11 @@ export class Simulator implements Host {
     return permits.turns >= 0 && request.startedAt <= permits.until;
   }
 
-  /** Looks in the script under the step's key, then its name, then its kind. The last answer of a list repeats. */
+  /** The last answer of a list repeats. */
   #nextAnswer(request: EffectRequest): Answer | undefined {
-    for (const label of [request.key, request.name, request.kind]) {
-      const answers = this.#script.get(label);
-      if (answers === undefined) continue;
+    const label = labelFor(this.#script, request);
+    const answers = label === undefined ? undefined : this.#script.get(label);
+    if (label !== undefined && answers !== undefined) {
       const used = this.uses.get(label) ?? 0;
       this.uses.set(label, used + 1);
       return answers[Math.min(used, answers.length - 1)];

@@ -5,7 +5,7 @@ import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const defer = (name: string): string =>
-  `await cotal.defer((ending) => cotal.post("log", "${name} " + ending, { name: "note" }), { name: "${name}" });`;
+  `cotal.defer((ending) => cotal.post("log", "${name} " + ending, { name: "note" }), { name: "${name}" });`;
 const posts = ({ performed }: TestHost): string[] => [
   ...new Map(
     performed.flatMap((request) => (request.kind === "post" ? [[request.requestId, request.input.text] as const] : [])),
@@ -60,7 +60,7 @@ test.each([
   ['() => cotal.defer(() => 1, { name: "inner" })', "a clean-up cannot register another clean-up"],
 ])("the clean-up %s fails a run that had succeeded, and the others still run", async (body, reason) => {
   const host = new TestHost();
-  const result = await host.finish(`${defer("a")} await cotal.defer(${body}, { name: "bad", timeout: "1m" });`);
+  const result = await host.finish(`${defer("a")} cotal.defer(${body}, { name: "bad", timeout: "1m" });`);
   expect(result).toMatchObject({
     state: "failed",
     error: { code: "L4028", message: `the clean-up bad failed: ${reason}` },
@@ -70,7 +70,7 @@ test.each([
 
 test("a failed clean-up does not replace the branch's own error", async () => {
   const host = new TestHost();
-  const source = 'await cotal.defer(() => assert(false), { name: "bad" }); throw { code: "L4003", message: "own" };';
+  const source = 'cotal.defer(() => assert(false), { name: "bad" }); throw { code: "L4003", message: "own" };';
   expect([outcomeOf(await host.finish(source)), host.statuses()["/defer:bad#0"]]).toEqual(["L4003", "failed"]);
 });
 
@@ -137,6 +137,11 @@ test("a simulation runs a child with the same script, unless the script answers 
   expect((await simulate({})).result).toMatchObject({
     error: { code: "L6001", message: expect.stringContaining("inner") },
   });
+});
+
+test("a script can name a step as the program wrote it", async () => {
+  const source = 'cotal.output(await cotal.child(1, { name: "Import batch" }));';
+  expect(await evaluate(source, { "Import batch": { result: 3 } })).toBe(3);
 });
 
 test("a simulation applies the limit on nested children", async () => {
