@@ -1,4 +1,5 @@
 /** Clean-ups, continuing as a new run, and child runs, in the engine and in a simulation. */
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { compile, dryRun, parseScript, planFork, planMigration } from "../../../shared/language/index.ts";
 import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
@@ -148,4 +149,18 @@ test("a simulation applies the limit on nested children", async () => {
   const source =
     'try { cotal.output(await cotal.child(cotal.input + 1, { name: "sub" })); } catch (error) { cotal.output([cotal.input, error.code]); }';
   expect(outcomeOf((await dryRun(compile(source), { input: 0 })).result)).toEqual([8, "L4029"]);
+});
+
+test("the programs in the reference of steps run", async () => {
+  const page = readFileSync(new URL("../../../docs/reference/workflow-steps.md", import.meta.url), "utf8");
+  const results = [...page.matchAll(/```javascript\n([^]*?)```/g)].map(([, source = ""]) => {
+    const host = new TestHost({ batch: { result: "loaded" } });
+    host.run = { ...host.run, input: null };
+    return host.finish(source);
+  });
+  expect(await Promise.all(results)).toMatchObject([
+    { output: ["loaded", "loaded", "loaded"] },
+    { continued: { input: 500 } },
+    { state: "completed" },
+  ]);
 });
