@@ -40,9 +40,13 @@ test("check counts warnings, and applies the standard language on request", asyn
   expect(await run("check", file, "--language", "3")).toMatchObject({ code: 2 });
 });
 
-test("simulate runs TypeScript with imports", async () => {
+test("simulate runs TypeScript with imports, and the standard language on request", async () => {
   const typed = join(ROOT, "test/vectors/workflows/imports.ts");
   expect((await run("simulate", typed, "--defaults", "--input", '{"files":["a"]}')).out).toContain('Output: ["a"]');
+  const file = join(folder, "keys.js");
+  writeFileSync(file, "cotal.output(keys(json.parse(json.stringify({ b: 1, a: 2 }))));");
+  expect((await run("simulate", file)).out).toContain('Output: ["b","a"]');
+  expect((await run("simulate", file, "--language", "2")).out).toContain('Output: ["a","b"]');
 });
 
 test("F2.16 the review example loops until the review passes, on a virtual clock", async () => {

@@ -9,13 +9,14 @@ import type { Item, Output } from "../../output/output.ts";
 import { oneLine, plural, tableWithHeader } from "../../output/text.ts";
 import { formatAge } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { loadProgram, printDiagnostic } from "./program-file.ts";
+import { languageOption, loadProgram, printDiagnostic } from "./program-file.ts";
 
 type Options = {
   readonly input?: string;
   readonly script?: string;
   readonly defaults?: boolean;
   readonly seed?: string;
+  readonly language?: string;
 };
 type Row = { readonly order: number; readonly item: Item; readonly cells: string[] };
 
@@ -35,6 +36,7 @@ export function registerSimulate(run: Command): void {
     .option("--script <json>", "answers by step name: JSON, @FILE, or - for standard input")
     .option("--defaults", "give steps that have no scripted answer a successful placeholder")
     .option("--seed <text>", "seed for random(), randomInt() and pick()")
+    .addOption(languageOption())
     .addHelpText("after", EXAMPLES);
   handle(command, simulate);
 }
@@ -43,7 +45,7 @@ async function simulate({ options, out }: Invocation<Options>, file = ""): Promi
   const input = (await jsonArgument("--input", options.input)) as Json | undefined;
   const answers = await jsonArgument("--script", options.script ?? "{}");
   const script = argument(() => parseScript(answers));
-  const program = loadProgram(file, out);
+  const program = loadProgram(file, out, options.language);
   if (program === undefined) return Exit.Refused;
   const startedAt = Date.now();
   const simulation = await dryRun(program, {
@@ -52,6 +54,7 @@ async function simulate({ options, out }: Invocation<Options>, file = ""): Promi
     startedAt,
     defaults: options.defaults,
     seed: options.seed,
+    languageVersion: options.language,
   });
   printTimeline(simulation, startedAt, out);
   printResult(simulation, out);

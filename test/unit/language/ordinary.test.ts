@@ -119,6 +119,12 @@ test("the branches of Promise.all run at the same time, under keys that show the
   ]);
 });
 
+test("a function that a branch returns cannot be used to share state between later branches", async () => {
+  const counters = "const [next] = await Promise.all([1].map(async () => { let n = 0; return () => ++n; }));";
+  expect(await evaluate(`${counters} cotal.output([next(), next()]);`)).toEqual([1, 2]);
+  expect(await evaluate(`${counters} await Promise.all([next(), next()]);`)).toBe("L2032");
+});
+
 async function namesOf(source: string, pins = {}): Promise<unknown> {
   const host = new TestHost({}, pins);
   const result = await host.finish(source);

@@ -207,6 +207,7 @@ test.each([
   ["L2102?", "xs.forEach(async (x) => { await f(x); });"],
   ["L2103?", "while (xs) await wait(message('c'));"],
   ["L2103?", "const next = () => wait(message('c'), { timeout: '1m' }); for (;;) await next();"],
+  ["", "while (xs) await wait(message('c'), { since: 'start' }); await wait(message('c'));"],
   ["L4014?", "xs.contians(1);"],
   ["", "const r = { own() {} }; r.own(); xs.optional?.(); xs.toSorted();"],
   ["L2001", "Math.clamp(1);"],
