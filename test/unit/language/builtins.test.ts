@@ -1,11 +1,12 @@
 /** Rules that hold for every built-in function and method. */
 import { isDeepStrictEqual } from "node:util";
 import { afterEach, expect, test, vi } from "vitest";
-import { BUILTINS } from "../../../shared/language/engine/builtins.ts";
+import { BUILTINS, cotalRecord } from "../../../shared/language/engine/builtins.ts";
 import { JAVASCRIPT_GLOBALS } from "../../../shared/language/engine/globals.ts";
 import { Collection } from "../../../shared/language/library/collections.ts";
 import { type METHODS, getMember, getMethod, setMember } from "../../../shared/language/library/members.ts";
 import { Halt } from "../../../shared/language/runtime/meter.ts";
+import { invoke } from "../../../shared/language/runtime/operators.ts";
 import { Fn, Instance, ProgramError } from "../../../shared/language/runtime/values.ts";
 import { TEST_SEED, runs, seeded } from "../../support/seeded.ts";
 import {
@@ -111,6 +112,23 @@ test("every built-in of JavaScript gives Node's result or an error, whatever its
   // The first two need `new`. The others need two suitable arguments, which few samples have.
   expect(neverSucceeded.filter((title) => !/^(Set|Map|\w+\.groupBy)$/.test(title))).toEqual([]);
 }, 120_000);
+
+test("every function of the language itself uses all its arguments or refuses the extra ones", async () => {
+  const context = newBranch();
+  const members = (prefix, record) => Object.entries(record).map(([name, value]) => [`${prefix}.${name}`, value]);
+  const all = [...BUILTINS, ...members("json", BUILTINS.get("json")), ...members("cotal", cotalRecord(context))];
+  const unlimited = [];
+  for (const [name, fn] of all.filter(([, value]) => value instanceof Fn)) {
+    const max = fn.traits?.maxArguments ?? Infinity;
+    if (max === Infinity) {
+      unlimited.push(name);
+      continue;
+    }
+    const call = async () => invoke(fn, name, Array(max + 1).fill(1), context);
+    await expect(call()).rejects.toMatchObject({ value: { message: expect.stringContaining("takes at most") } });
+  }
+  expect(new Set(unlimited)).toEqual(new Set(["concat", "log", "max", "merge", "min", "sum"]));
+});
 
 test("no member of any value is an object of the host, and no built-in can be changed", async () => {
   const context = newBranch();

@@ -23,6 +23,7 @@ test.each([
   ["round(1.25, 1)", "L4016", 1],
   ["range(0, 4, 2)", "L4016", [0, 1, 2, 3]],
   ["max([1, 2], 5)", "L4016", 2],
+  ["await sleep('1s', {}, 1)", "L4016", null],
 ])("an extra argument counts or is refused, except in an old run: %s", async (expression, expected, old) => {
   expect(await valueOf(expression)).toEqual(expected);
   expect(await valueOf(expression, OLD)).toEqual(old);
@@ -285,6 +286,31 @@ test.each([
   },
   60_000,
 );
+
+test("a program can change its input and the results of steps and scopes", async () => {
+  const host = new TestHost();
+  host.run = { ...host.run, input: { list: [2, 1] } };
+  host.intercept = () => Promise.resolve({ status: "ok", result: [3, 1, 2] });
+  const source = `
+    const reply = await cotal.call("e", "c", cotal.input, { name: "c" });
+    await cotal.call("e", "c", { reply }, { name: "again" });
+    const lists = await fanOut([1, 2], (n) => [n, 0], { name: "f" });
+    cotal.output([cotal.input.list.sort(), reply.reverse(), lists.reverse().map((list) => list.sort())]);`;
+  const expected = {
+    output: [
+      [1, 2],
+      [2, 1, 3],
+      [
+        [0, 2],
+        [0, 1],
+      ],
+    ],
+  };
+  expect(await host.finish(source)).toMatchObject(expected);
+  // A replay starts from the recorded values again.
+  expect(await host.finish(source)).toMatchObject(expected);
+  expect(host.performed).toHaveLength(2);
+});
 
 test.each([
   ["[2, 1]", "value.sort()"],
