@@ -27,7 +27,7 @@ async function tryToLand(change) {
   try {
     return await cotal.land(change, { name: "land", ...(pr ? { via: "pr" } : checking) });
   } catch (error) {
-    return { landed: false, reason: "error", detail: error.message };
+    return { landed: false, reason: "error", detail: error.message, conflicts: [] };
   }
 }
 
