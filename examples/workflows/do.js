@@ -39,7 +39,10 @@ async function land(change) {
       return result;
     }
     const files = endOf((result.conflicts ?? []).join("\n"), 1000);
-    const again = await checkpoint("try-again", `Landing failed: ${result.detail}\n${files}\nFix that first. Try again?`);
+    const again = await checkpoint(
+      "try-again",
+      `Landing failed: ${result.detail}\n${files}\nFix that first. Try again?`,
+    );
     if (again.value.approved !== true) {
       return result;
     }

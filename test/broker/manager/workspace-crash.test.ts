@@ -57,7 +57,10 @@ async function expectOneCommit(when: string, nth: number): Promise<string | unde
     worktrees: readdirSync(join(repository, ".cotal/worktrees")),
   }).toEqual({
     killedAt,
-    outcome: { state: "succeeded", data: { landed: true, checked: true, commit: git(repository, "rev-parse", "main") } },
+    outcome: {
+      state: "succeeded",
+      data: { landed: true, checked: true, commit: git(repository, "rev-parse", "main") },
+    },
     commits: "Fix it",
     status: "## main",
     branches: "* main",
