@@ -42,7 +42,7 @@ export type HostContext = {
   readonly identities: RunIdentities;
   readonly checkpoints: Checkpoints;
   /** Validates and compiles a program, using a cache. */
-  readonly compile: (source: string, name: string) => Program;
+  readonly compile: (source: string, name: string, language: string) => Program;
   readonly connect: SpaceScope["connectForTask"];
   /** Opens a connection that may purge journals and rows. The caller closes it. */
   readonly connectPruner: () => Promise<Connection>;

@@ -61,6 +61,7 @@ function runMain(program: Program, root: Branch): Eventual<unknown> {
 async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   const { walk } = root;
   const { runId, pins, journal } = walk.run;
+  walk.programHash = program.hash;
   if (!isSupportedLanguage(pins.languageVersion)) walk.halt(new Halt("L5023"));
   if (journal.some(({ run }) => run !== runId)) walk.halt(new Halt("L5011"));
   const outcome = walk.haltedBy

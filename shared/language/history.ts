@@ -5,8 +5,9 @@
 import { isObject } from "../protocol/base/json.ts";
 import type { Code } from "./codes.ts";
 import { LanguageError, diagnose } from "./diagnostics.ts";
-import { foldJournal, keyOf, withAncestors } from "./engine/journal.ts";
+import { foldJournal, isInside, keyOf, withAncestors } from "./engine/journal.ts";
 import { dryWalk } from "./execute.ts";
+import { STANDARD_LANGUAGE } from "./pins.ts";
 import type { Program } from "./program.ts";
 import type {
   AgentHandle,
@@ -19,7 +20,7 @@ import type {
   StepView,
 } from "./types.ts";
 
-const SCOPE_KINDS = new Set(["parallel", "race", "fanOut"]);
+const SCOPE_KINDS = new Set(["parallel", "race", "fanOut", "once"]);
 // An orphan is a recorded step that a migration's new program does not reach. The kinds in these two sets
 // never block a migration. They differ only in the verdict that the plan reports.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask"]);
@@ -97,6 +98,7 @@ export async function planFork(program: Program, parent: RunState, stepKey: stri
   const error = (code: Code, step: string): LanguageError => new LanguageError(diagnose(program, { code, step }));
   const cut = parent.journal.findIndex((entry) => keyOf(entry) === stepKey);
   if (cut < 0) throw error("L5017", stepKey);
+  if (parent.pins.languageVersion === STANDARD_LANGUAGE && isInside("race", stepKey)) throw error("L5020", stepKey);
   const prefix = parent.journal.slice(0, cut);
   const { reached, result } = await dryWalk(program, { ...parent, journal: prefix }, true);
   // `released`: the replay stopped early, for example because the program does not match the journal.

@@ -9,7 +9,9 @@ export const LIMITS = {
   callDepth: 1000,
   scopeDepth: 16,
   branches: 10_000,
-  branchKeyLength: 128,
+  branchKeyLength: 4096,
+  /** A longer branch key is shortened in the keys of its steps. */
+  keptBranchKeyLength: 128,
   /** UTF-16 code units. */
   stringLength: 4 * 1024 * 1024,
   /** V8 hashes much longer strings by their length only, which would make field lookups slow. */

@@ -43,5 +43,8 @@ export function assertPins(recorded: Pins | undefined, requested: PinOverrides =
   return recorded;
 }
 
+/** How long a checkpoint without a `timeout` waits in the standard language, and a question that `once` asks. */
+export const DEFAULT_CHECKPOINT_MS = 7 * 86_400_000;
+
 /** The most levels of child runs below a run that a caller started, and the most such runs in all. */
 export const CHILD_LIMITS = { depth: 8, count: 1000 } as const;

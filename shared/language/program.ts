@@ -11,7 +11,7 @@ import { builtinCalled } from "./syntax/async.ts";
 import { Bindings } from "./syntax/bindings.ts";
 import { checkBranches } from "./syntax/branches.ts";
 import type { CallChecker } from "./syntax/calls.ts";
-import { warnOfDifferences } from "./syntax/differences.ts";
+import { warnOfDifferences, warnOfWinner } from "./syntax/differences.ts";
 import { link } from "./syntax/modules.ts";
 import { NameChecker } from "./syntax/names.ts";
 import { lowerPromises } from "./syntax/promises.ts";
@@ -60,7 +60,7 @@ function analyse(source: string, standard: boolean, problems: Problem[]): Valida
   const names = new NameChecker(bindings, builtins, checker);
   names.check();
   checkBranches(bindings, scopes, checker);
-  if (!standard) warnOfDifferences(bindings, reporter.warning);
+  (standard ? warnOfWinner : warnOfDifferences)(bindings, reporter.warning);
   return { tree, source, builtins, returnedInTry: names.returnedInTry };
 }
 

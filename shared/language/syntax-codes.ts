@@ -61,6 +61,7 @@ export const SYNTAX_CODES = {
     "a branch cannot change something created outside it",
     "return a value from the branch and use the scope's result",
   ],
+  L2033: ["only `ask` may run inside `once`", "move this step out of `once`"],
   L2034: ["a duration is invalid", 'write a whole number and a unit, such as "90m"'],
   L2101: [
     "a scope cancels branches that JavaScript would leave running",

@@ -79,6 +79,7 @@ export type EffectInputs = {
     join?: string[];
     permits?: { turns?: number; wallClock?: number };
     supervise?: Json;
+    placement?: { endpoint: string; instanceId: string };
     /** Accepted for compatibility. It has no effect. */
     events?: Json;
     onFork?: "respawn" | "adopt";
@@ -90,15 +91,18 @@ export type EffectInputs = {
   /** Result: `{ status: "resolved" | "expired", value?, by?, at, note?, artifact? }`. Attempt 1 escalates to `to`. */
   checkpoint: {
     prompt: string;
-    schema?: AnswerSchema;
+    /** Any record. See `enforcedSchema`. */
+    schema?: JsonRecord;
     timeout?: number;
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
     change?: Change;
+    /** Asks what became of an `ask` inside `once`. The result's `value` is then exactly what the person gave. */
+    hold?: true;
   };
   /** Result: null, at `dueAt`. */
   sleep: { duration: number };
-  /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, at }` (down), or null at `dueAt`. */
+  /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, reason, at }` (down), or null at `dueAt`. */
   wait: { event: WaitEvent; timeout?: number; since?: "start" };
   /** Shows `fact` to the agents, as a notice at their next turn. Result: null. */
   notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
@@ -124,12 +128,12 @@ export type EffectInputs = {
   diff: { worktree: string; message?: string };
   /** Result: a `LandResult`. */
   land: { change: ChangeRef; check?: string; via?: "pr" };
-  /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4027 or L4029. */
+  /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */
   child: { input: Json; source?: string };
 };
 
 export type EffectKind = keyof EffectInputs;
-export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil" | "defer";
+export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil" | "defer" | "once";
 
 export type EffectRequest<K extends EffectKind = EffectKind> = {
   [Kind in K]: {
@@ -144,6 +148,8 @@ export type EffectRequest<K extends EffectKind = EffectKind> = {
     readonly requestId: string;
     /** Counts from 0. */
     readonly attempt: number;
+    /** Whether the run is pinned to the standard language. */
+    readonly standard: boolean;
     /** True if the attempt was already pending in the journal, so it may have been dispatched before. */
     readonly resumed: boolean;
     readonly startedAt: number;
@@ -194,6 +200,8 @@ export type JournalEntry = {
   readonly branches?: readonly string[];
   /** Marks a conclave that has been closed. */
   readonly closed?: boolean;
+  /** On an `ask` inside `once` that a resume interrupted: the id of the checkpoint that asks a person for its result. */
+  readonly hold?: string;
   readonly startedAt: number;
   readonly endedAt?: number;
   /** The source line. This and the following fields extend the specification's format; other readers ignore them. */
@@ -204,6 +212,12 @@ export type JournalEntry = {
   readonly dropped?: boolean;
   /** How often the step has started again after being dropped. Each start has its own request ids. */
   readonly restarts?: number;
+  /** The end of a `hold` or, in the standard language, of all attempts of an `ask` or of a spawn's `wallClock`. */
+  readonly expiresAt?: number;
+  /** In the standard language: an agent that this step ended, or found to have ended. */
+  readonly endedAgent?: string;
+  /** In the standard language: the paths of this scope's branches whose agents and notices it has withdrawn. */
+  readonly withdrawn?: readonly string[];
 };
 
 export type Host = {

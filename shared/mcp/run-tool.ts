@@ -35,6 +35,7 @@ const Input = z.object({
     .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
     .optional()
     .describe("JSON text"),
+  language: text.describe("2 for the standard"),
   id: text.describe("Run id or schedule name"),
   key: text.describe("Makes start safe to repeat"),
   step: text.describe("Where to fork"),
@@ -64,10 +65,16 @@ function required(args: Input, field: "source" | "id" | "step" | "cron"): string
   return value;
 }
 
-function programOf(args: Input): { source: string; input: z.core.util.JSONType } {
+function languageOf(args: Input): "1" | "2" {
+  const version = optional(args.language) ?? "1";
+  if (version === "1" || version === "2") return version;
+  throw badRequest("language must be 1 or 2", "omit it for the default");
+}
+
+function programOf(args: Input): { source: string; input: z.core.util.JSONType; language: "1" | "2" } {
   const input = z.json().safeParse(parseJson(optional(args.input) ?? "null"));
   if (!input.success) throw badRequest("input is not valid JSON", "put a string in double quotes");
-  return { source: required(args, "source"), input: input.data };
+  return { source: required(args, "source"), input: input.data, language: languageOf(args) };
 }
 
 const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
@@ -76,11 +83,11 @@ const withCursor = (rows: object[], cursor?: string | number) =>
 const language = () => import("../language/index.ts");
 
 const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs) => Promise<object | object[]>>> = {
-  check: async (args) => ({ problems: (await language()).check(required(args, "source"), "workflow") }),
+  check: async (args) => ({ problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)) }),
   simulate: async (args) => {
     const { compile, dryRun } = await language();
-    const { source, input } = programOf(args);
-    return (await dryRun(compile(source, "workflow"), { input, defaults: true })).result;
+    const { source, input, language: languageVersion } = programOf(args);
+    return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion })).result;
   },
   start: async (args, runs) => brief(await runs.start({ ...programOf(args), key: optional(args.key) })),
   list: async ({ cursor }, runs) => {

@@ -23,6 +23,8 @@ export class TestHost extends Simulator {
   readonly violations: string[] = [];
   readonly logs: { text: string; replayed: boolean }[] = [];
   run: RunState;
+  /** The language in which a source is checked. By default a run of language 2 also reaches its run-time errors. */
+  language: string | undefined;
   /** Appends fail once the journal has this many entries. */
   capacity = Infinity;
   /** May replace the outcome of an effect. */
@@ -57,7 +59,8 @@ export class TestHost extends Simulator {
   }
 
   start(program: string | Program): Execution {
-    return execute(typeof program === "string" ? compile(program) : program, this.run, this);
+    const compiled = typeof program === "string" ? compile(program, undefined, this.language) : program;
+    return execute(compiled, this.run, this);
   }
 
   /** Starts or resumes the run, and waits for its end. */

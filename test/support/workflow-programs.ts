@@ -61,7 +61,7 @@ export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
         }),
         all: () => fanOut([3, 1, 2], double, { name: "numbers", concurrency: 2 }),
       }));`,
-    output: { first: { winner: "quick", value: 8 }, all: [6, 2, 4] },
+    output: { first: { winner: "quick", index: "quick", value: 8 }, all: [6, 2, 4] },
   },
   {
     name: "a failing branch",
@@ -103,9 +103,9 @@ export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
       });
       try { await double(0); } catch (error) { cotal.output([value, error.code]); }`,
     script: {
-      double: [{ result: 2, after: "2ms" }, { result: 4 }, { error: { code: "L4027", message: "too small" } }],
+      double: [{ result: 2, after: "2ms" }, { result: 4 }, { error: { code: "L4103", message: "too small" } }],
     },
-    output: [[2, 4], "L4027"],
+    output: [[2, 4], "L4103"],
   },
   {
     name: "calls",

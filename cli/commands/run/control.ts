@@ -10,7 +10,7 @@ import { oneLine, plural } from "../../output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { hasKeyboard, readKey } from "./keyboard.ts";
-import { loadProgram } from "./program-file.ts";
+import { loadReplacement } from "./program-file.ts";
 import { runItem } from "./progress.ts";
 
 export function registerControl(run: Command): void {
@@ -68,7 +68,7 @@ async function migrate(
   file = "",
 ): Promise<Exit> {
   const { options, out } = invocation;
-  const program = loadProgram(file, out);
+  const program = loadReplacement(file, out);
   if (program === undefined) return Exit.Refused;
   const args = { source: program.source, dryRun: options.dryRun, overrides: options.override };
   const result = await withRuns(invocation, (runs) =>

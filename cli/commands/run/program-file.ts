@@ -17,8 +17,17 @@ export function printDiagnostic(diagnostic: Diagnostic, out: Output): void {
 }
 
 /** Returns undefined if the program has errors. Its source includes the files that it imports. */
-export function loadProgram(file: string, out: Output, language?: string): Program | undefined {
+export const loadProgram = (file: string, out: Output, language?: string): Program | undefined =>
+  load(readWorkflow(file).source, file, out, language);
+
+/** Accepts a program for an existing run in either language. The host checks it in the run's own. */
+export function loadReplacement(file: string, out: Output): Program | undefined {
   const { source } = readWorkflow(file);
+  const isValid = (language: string): boolean => check(source, file, language).every(({ severity }) => severity !== "error");
+  return load(source, file, out, [LANGUAGE_VERSION, STANDARD_LANGUAGE].find(isValid));
+}
+
+function load(source: string, file: string, out: Output, language: string | undefined): Program | undefined {
   const diagnostics = check(source, file, language);
   for (const diagnostic of diagnostics) printDiagnostic(diagnostic, out);
   const errors = diagnostics.filter(({ severity }) => severity === "error").length;

@@ -2,6 +2,7 @@
 import { basename, parse } from "node:path";
 import type { Command } from "commander";
 import { sanitizeToken } from "../../../shared/protocol/base/channels.ts";
+import type { LanguageOption } from "../../../shared/protocol/run/language.ts";
 import type { Schedule } from "../../../shared/protocol/run/shapes.ts";
 import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
@@ -12,10 +13,10 @@ import { oneLine, tableWithHeader } from "../../output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRuns } from "./connect.ts";
-import { loadProgram } from "./program-file.ts";
+import { languageOption, loadProgram } from "./program-file.ts";
 import { INPUT_OPTION } from "./start.ts";
 
-type SetOptions = { cron: string; name?: string; timeZone?: string; input?: string; overlap?: boolean };
+type SetOptions = LanguageOption & { cron: string; name?: string; timeZone?: string; input?: string; overlap?: boolean };
 
 export function registerSchedule(run: Command): void {
   const schedule = run.command("schedule").description("Start runs on a cron schedule.");
@@ -27,6 +28,7 @@ export function registerSchedule(run: Command): void {
     .option("--time-zone <zone>", "an IANA time zone, such as Europe/Berlin (default: this machine's)")
     .option(...INPUT_OPTION)
     .option("--overlap", "start a run even while the previous one is unfinished")
+    .addOption(languageOption())
     .addHelpText("after", examples('run schedule set report.js --cron "0 9 * * mon-fri"'));
   handle(setCommand, set);
   handle(
@@ -48,12 +50,12 @@ const nextOf = ({ nextAt }: Schedule): string => (nextAt === undefined ? "never"
 
 async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit> {
   const { options, out } = invocation;
-  const { cron, overlap, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } = options;
+  const { cron, overlap, language, timeZone = Intl.DateTimeFormat().resolvedOptions().timeZone } = options;
   const input = await jsonArgument("--input", options.input);
-  const program = loadProgram(file, out);
+  const program = loadProgram(file, out, language);
   if (program === undefined) return Exit.Refused;
   const schedule = options.name ?? sanitizeToken(parse(file).name);
-  const args = { schedule, source: program.source, name: basename(file), input, cron, timeZone, overlap };
+  const args = { schedule, source: program.source, name: basename(file), input, cron, timeZone, overlap, language };
   await enterProject(options, out);
   const [saved, project] = await withProjectRuns(
     invocation,

@@ -3,6 +3,7 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 import type { Runs } from "../../../shared/client/runs/types.ts";
 import type { Session } from "../../../shared/client/session/types.ts";
+import type { LanguageOption } from "../../../shared/protocol/run/language.ts";
 import type { Started } from "../../../shared/protocol/run/shapes.ts";
 import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
@@ -10,7 +11,7 @@ import { jsonArgument } from "../../json-argument.ts";
 import { examples } from "../../output/help.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { inProject, withProjectRuns } from "./connect.ts";
-import { loadProgram } from "./program-file.ts";
+import { languageOption, loadProgram, loadReplacement } from "./program-file.ts";
 import { followRun, runItem } from "./progress.ts";
 
 type Options = { readonly key?: string; readonly detach?: boolean };
@@ -26,6 +27,7 @@ export function registerStart(run: Command): void {
     .description("Start a run and show its progress until it ends.")
     .option(...INPUT_OPTION)
     .option("--seed <text>", "seed for random(), randomInt() and pick()")
+    .addOption(languageOption())
     .addHelpText(
       "after",
       examples("run start review.js", "run start review.js --input @task.json --key pr-42 --detach"),
@@ -43,12 +45,13 @@ export function registerStart(run: Command): void {
   handle(forkCommand, fork);
 }
 
-async function start(invocation: Invocation<Options & { input?: string; seed?: string }>, file = ""): Promise<Exit> {
+async function start(invocation: Invocation<Options & LanguageOption & { input?: string; seed?: string }>, file = ""): Promise<Exit> {
   const { options, out } = invocation;
   const input = await jsonArgument("--input", options.input);
-  const program = loadProgram(file, out);
+  const { key, seed, language } = options;
+  const program = loadProgram(file, out, language);
   if (program === undefined) return Exit.Refused;
-  const args = { source: program.source, name: basename(file), input, key: options.key, seed: options.seed };
+  const args = { source: program.source, name: basename(file), input, key, seed, language };
   await enterProject(options, out);
   return withProjectRuns(invocation, async (runs, project, session) =>
     report(invocation, runs, await runs.start(args), project, session),
@@ -57,7 +60,7 @@ async function start(invocation: Invocation<Options & { input?: string; seed?: s
 
 async function fork(invocation: Invocation<Options & { file?: string }>, runId = "", step = ""): Promise<Exit> {
   const { file, key } = invocation.options;
-  const source = file === undefined ? undefined : loadProgram(file, invocation.out)?.source;
+  const source = file === undefined ? undefined : loadReplacement(file, invocation.out)?.source;
   if (file !== undefined && source === undefined) return Exit.Refused;
   return withProjectRuns(invocation, async (runs, project, session) =>
     report(invocation, runs, await runs.fork(runId, { step, source, key }), project, session),

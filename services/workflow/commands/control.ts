@@ -24,7 +24,7 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
-    ([key, { kind, name }]) => kind === "checkpoint" && [undefined, key, name].includes(step),
+    ([key, { kind, name, hold }]) => (kind === "checkpoint" || hold !== undefined) && [undefined, key, name].includes(step),
   );
   const open = asked.filter(([, { state }]) => state === "pending");
   if (open.length > 1) {
@@ -32,12 +32,13 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   }
   // For a settled checkpoint, the provisioner's error says who answered it or that it expired.
   const [key, entry] = open[0] ?? asked.at(-1) ?? [];
-  if (key === undefined || entry?.requestId === undefined) throw noCheckpoint(runId);
-  for (let attempt = 0; (await host.checkpoints.get(entry.requestId)) === undefined; attempt += 1) {
+  const token = entry?.hold ?? entry?.requestId;
+  if (key === undefined || token === undefined) throw noCheckpoint(runId);
+  for (let attempt = 0; (await host.checkpoints.get(token)) === undefined; attempt += 1) {
     if (attempt === CREATION_WAIT.attempts || open.length === 0) throw noCheckpoint(runId);
     await pause(CREATION_WAIT.pauseMs, host.stopping);
   }
-  await host.checkpoints.resume(entry.requestId, { by: caller, value });
+  await host.checkpoints.resume(token, { by: caller, value });
   return { runId, step: key, by: dotForm(caller.principal) };
 }
 

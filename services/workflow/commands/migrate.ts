@@ -24,7 +24,7 @@ import { assertNoRepeats } from "./repeats.ts";
 
 const HOLD_MS = 20_000;
 
-type Plan = MigrationPlan & { readonly entries: number };
+type Plan = MigrationPlan & { readonly entries: number; readonly programHash: string };
 
 export async function migrateRun(host: HostContext, caller: Caller, args: MigrateArgs): Promise<Migrated> {
   const { runId, dryRun = false } = args;
@@ -40,8 +40,7 @@ export async function migrateRun(host: HostContext, caller: Caller, args: Migrat
   // Checking first means that an invalid migration never interrupts the run.
   let plan = await checkMigration(host, row, args);
   if (!dryRun) plan = await whileHeld(host, runId, (held) => apply(host, held, args));
-  const programHash = host.compile(args.source, row.name).hash;
-  return { runId, programHash, applied: !dryRun, orphans: plan.orphans.map(({ key }) => key) };
+  return { runId, programHash: plan.programHash, applied: !dryRun, orphans: plan.orphans.map(({ key }) => key) };
 }
 
 async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs): Promise<Plan> {
@@ -51,7 +50,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   const notifies = [...foldJournal(run.journal)].filter(
     ([key, { kind }]) => kind === "notify" && !undelivered.has(key),
   );
-  const program = host.compile(source, row.name);
+  const program = host.compile(source, row.name, run.pins.languageVersion);
   const plan = await planMigration(program, run, {
     overrides,
     // The `notify` steps whose notices have all been delivered. As orphans, they do not block the migration.
@@ -60,7 +59,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
   const [first, ...others] = plan.errors;
   if (first !== undefined) throw new LanguageError(first, ...others);
   await assertNoRepeats(host, row, { run, program, orphans: plan.orphans, overrides });
-  return { ...plan, entries: run.journal.length };
+  return { ...plan, entries: run.journal.length, programHash: program.hash };
 }
 
 /** Sets `heldUntil`, waits for the run's driver to release it, then calls `work`. */
@@ -82,7 +81,7 @@ async function apply(host: HostContext, held: RunRow, args: MigrateArgs): Promis
   const { runId, source, overrides = [] } = args;
   const plan = await checkMigration(host, held, args);
   const { programHash: fromHash, startedBy: actor } = held;
-  const toHash = host.compile(source, held.name).hash;
+  const toHash = plan.programHash;
   const orphans = plan.orphans.map(({ key }) => key);
   const spec = { v: 1, run: runId, fromHash, toHash, consumedThrough: plan.consumedThrough, orphans, overrides, actor };
   const id = derivedId(spec);

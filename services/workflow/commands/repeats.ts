@@ -20,7 +20,7 @@ type Migration = {
 
 export async function assertNoRepeats(host: HostContext, row: RunRow, migration: Migration): Promise<void> {
   const { run, program, orphans, overrides } = migration;
-  const found = await findRepeats(host.compile(run.source, row.name), program, run, orphans);
+  const found = await findRepeats(host.compile(run.source, row.name, run.pins.languageVersion), program, run, orphans);
   // An override also covers the steps inside a scope and, without its `#N`, every repetition of a step.
   const isAccepted = ({ key }: Repeat): boolean =>
     overrides.some((given) => key === given || key.startsWith(`${given}/`) || key.startsWith(`${given}#`));

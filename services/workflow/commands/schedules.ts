@@ -12,6 +12,7 @@ import { isConflict, retryOnConflict } from "../../../shared/broker/errors.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { splitLanguage } from "../../../shared/protocol/run/language.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
@@ -42,7 +43,9 @@ export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">
 /** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetArgs): Promise<Schedule> {
   const { schedule, source, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
-  host.compile(source, name);
+  // The stored source keeps its language mark, which `startRun` reads.
+  const unmarked = splitLanguage(source);
+  host.compile(unmarked.source, name, unmarked.language);
   checkInput(input);
   const nextAt = nextTick({ cron, timeZone }, host.now());
   if (nextAt === undefined) throw badRequest("the cron expression matches no future time", "check its day and month");

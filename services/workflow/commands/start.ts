@@ -14,12 +14,14 @@ import {
   resolvePins,
 } from "../../../shared/language/index.ts";
 import { stepNameOf } from "../../../shared/language/library/step-name.ts";
+import { LANGUAGE_VERSION } from "../../../shared/language/pins.ts";
 import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
 import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/protocol/base/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm, encodeToken } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { splitLanguage } from "../../../shared/protocol/run/language.ts";
 import type { RunSpec } from "../../../shared/protocol/run/records.ts";
 import { type PostsRow, type RunRow, StartRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { ForkArgs, StartArgs, Started } from "../../../shared/protocol/run/shapes.ts";
@@ -47,14 +49,17 @@ export type NewRun = StartArgs & {
 };
 
 export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
-  const { source, name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
-  const programHash = host.compile(source, name).hash;
+  const { name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
+  const { source, language } = fork ? { source: request.source, language: fork.pins.languageVersion } : splitLanguage(request.source);
+  const programHash = host.compile(source, name, language).hash;
   checkInput(input);
   const startedBy = dotForm(starter);
   const startId = key && derivedId([startedBy, schedule ?? null, key]);
   let runId = encodeToken(randomBytes(RUN_ID_LENGTH), RUN_ID_LENGTH);
   if (startId !== undefined) {
-    runId = await bindKey(host, startId, runId, derivedId([programHash, input, seed ?? null, fork?.from ?? null]));
+    // Keys that earlier releases bound have no language in their fingerprint.
+    const content = [programHash, input, seed ?? null, fork?.from ?? null, ...(language === LANGUAGE_VERSION ? [] : [language])];
+    runId = await bindKey(host, startId, runId, derivedId(content));
     const existing = await host.table.read(runId);
     if (existing !== undefined) {
       return { ...summariseChain(host.table, existing, await latestRun(host.table, runId)), created: false };
@@ -74,7 +79,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   };
   const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {
-    await createFirstRun(host, row, request);
+    await createFirstRun(host, row, { ...request, source }, language);
     return { ...summariseRun(row), created: true };
   } catch (error) {
     // A concurrent request with the same key may have created the run.
@@ -84,9 +89,9 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   }
 }
 
-async function createFirstRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun) {
+async function createFirstRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun, languageVersion: string) {
   assertCapacity(host);
-  const pins = fork?.pins ?? resolvePins(row.runId, row.createdAt, seed === undefined ? {} : { seed });
+  const pins = fork?.pins ?? resolvePins(row.runId, row.createdAt, { seed, languageVersion });
   const entries = await fork?.journal(row.runId);
   await createRun(host, row, { program: { source, input }, pins, starter, entries, posts: fork?.posts });
 }
@@ -129,7 +134,7 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
   }
   const step = named[0] ?? args.step;
   const journal = async (runId: string) =>
-    (await planFork(host.compile(parent.source, row.name), parent, step, runId)).journal;
+    (await planFork(host.compile(parent.source, row.name, parent.pins.languageVersion), parent, step, runId)).journal;
   const inherited = await inheritedPosts(host.store, row);
   const posts = { ...inherited, chains: [...inherited.chains, chainOf(row.runId)] };
   return startRun(host, {

@@ -52,7 +52,7 @@ async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boo
   // The last driver may have stopped between a step and the registration of its clean-up.
   const { source, input } = await readProgram(host.store, row);
   const state = { runId: row.runId, pins: pinsOf(spec, row), input, journal: entries };
-  const { reached } = await dryWalk(host.compile(source, row.name), state, false);
+  const { reached } = await dryWalk(host.compile(source, row.name, spec.pins.languageVersion), state, false);
   const recorded = new Set(cleanUpsOf(entries).map(keyOf));
   return [...reached.keys()].some((key) => /\/defer:[^/]*$/.test(key) && !recorded.has(key));
 }
@@ -62,7 +62,7 @@ export function failedCleanUpsOf(row: RunRow, entries: readonly JournalEntry[]):
   const own = cleanUpsOf(entries)
     .filter(({ status }) => status !== "ok")
     .map(({ name, error, external }) =>
-      runErrorOf(error ?? { code: "L4028", message: `the clean-up ${name} did not ${external ? "finish" : "run"}` }),
+      runErrorOf(error ?? { code: "L4104", message: `the clean-up ${name} did not ${external ? "finish" : "run"}` }),
     );
   const messages = [...new Set([...(row.failedCleanUps ?? []), ...own.map(({ message }) => message)])];
   return messages.length === 0 ? undefined : messages.slice(-MAX_FAILED_CLEAN_UPS);

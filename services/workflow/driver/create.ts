@@ -75,7 +75,7 @@ export async function createLinkedRun(
 ): Promise<void> {
   const { runId, name } = fields;
   const { startedBy, starterUid } = from;
-  const programHash = host.compile(program.source, name).hash;
+  const programHash = host.compile(program.source, name, spec.pins.languageVersion).hash;
   await checkAdmission(host.store, admission);
   const [createdAt, trace] = [host.now(), beginRunSpan(from.trace?.traceparent)];
   const row: RunRow = { v: 1, startedBy, starterUid, createdAt, programHash, trace, fencingToken: 0, ...fields };

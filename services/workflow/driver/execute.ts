@@ -67,7 +67,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
       ? stopped.promise.then(() => Promise.reject(new Error("the run was released")))
       : journal.append(entry).then(() => recordStepSpan(row, entry));
   const execution = execute(
-    host.compile(source, row.name),
+    host.compile(source, row.name, run.spec.pins.languageVersion),
     { runId: row.runId, pins: pinsOf(run.spec, row), input, journal: [...journal.stored.entries] },
     { ...dispatcher.effects, now: host.now, append, log: log.add },
   );

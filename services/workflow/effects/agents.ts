@@ -7,6 +7,7 @@ import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { SLOW_START, checkStart } from "../../../shared/client/agents/slow-start.ts";
+import { Duration } from "../../../shared/language/library/duration.ts";
 import type { EffectRequest } from "../../../shared/language/types.ts";
 import {
   AGENT_FAILURE,
@@ -108,7 +109,7 @@ async function followSlowStart(
 }
 
 function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
-  const { persona, model, variant, role, worktree, permits, supervise } = input;
+  const { persona, model, variant, role, worktree, permits, supervise, placement } = input;
   const conclaves = conclaveChannel(row.runId, ">");
   const { allowSubscribe, allowPublish } = admission.ceiling;
   return {
@@ -118,6 +119,7 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
     variant,
     role,
     worktree,
+    on: placement?.instanceId,
     supervise: supervisionOf(supervise),
     permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
     // Let the agent use this run's conclave channels, if the run itself may both read and post to them.
@@ -125,10 +127,14 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
   };
 }
 
-/** Converts a step's `supervise` option, written as in a persona file, to the manager's `spawn` argument. */
-function supervisionOf(value: unknown): SpawnArgs["supervise"] {
+const StandardSupervision = z.strictObject({ restarts: z.int().min(0), window: Duration.default(600_000) });
+
+/** Converts a step's `supervise` option, written as in the standard or a persona file, to the manager's argument. */
+export function supervisionOf(value: unknown): SpawnArgs["supervise"] {
+  const standard = StandardSupervision.safeParse(value).data;
+  if (standard) return { maxRestarts: standard.restarts, restartWindowMs: standard.window };
   const { success, data } = PersonaFields.shape.supervise.safeParse(value);
-  if (!success) throw badRequest("supervise is invalid", 'use true, false or { maxRestarts: 3, restartWindow: "60s" }');
+  if (!success) throw badRequest("supervise is invalid", 'use true, false or { restarts: 3, window: "10m" }');
   if (typeof data === "object") return { maxRestarts: data.maxRestarts, restartWindowMs: data.restartWindow };
   return data === false ? { maxRestarts: 0 } : undefined;
 }

@@ -1,5 +1,6 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
 import { isConflict } from "../../../shared/broker/errors.ts";
+import { enforcedSchema } from "../../../shared/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/language/types.ts";
 import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
 import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/protocol/api/checkpoint-shapes.ts";
@@ -10,11 +11,11 @@ import { type Effect, type EffectContext, type Progress, succeeded, waiting } fr
 export const checkpoint: Effect<"checkpoint"> = {
   advance: async (run, request) => {
     const existing = request.resumed ? await run.host.checkpoints.get(request.requestId) : undefined;
-    return progressOf(run, existing ?? (await create(run, request)));
+    return progressOf(run, request, existing ?? (await create(run, request)));
   },
-  peek: async (run, { requestId }) => {
-    const existing = await run.host.checkpoints.get(requestId);
-    return existing === undefined || existing.state === "cancelled" ? undefined : progressOf(run, existing);
+  peek: async (run, request) => {
+    const existing = await run.host.checkpoints.get(request.requestId);
+    return existing === undefined || existing.state === "cancelled" ? undefined : progressOf(run, request, existing);
   },
   stop: async ({ host: { checkpoints } }, { requestId: token }) => {
     try {
@@ -36,7 +37,8 @@ function fitPrompt(prompt: string, summary: string): string {
 }
 
 function create({ host, row, admission }: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
-  const { prompt, schema, to, change } = request.input;
+  const { prompt, to, change } = request.input;
+  const schema = enforcedSchema(request);
   return host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
@@ -61,7 +63,7 @@ function jsonSchemaOf(schema: AnswerSchema): object {
 }
 
 /** A waiting checkpoint wakes the run when its settlement appears in the fact stream (`epf`). */
-function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
+function progressOf({ host }: EffectContext, { input }: EffectRequest<"checkpoint">, stored: Checkpoint): Progress {
   const { space } = host.store;
   const { state, answer, deadline, settledAt = deadline } = stored;
   if (state === "waiting") {
@@ -73,7 +75,7 @@ function progressOf({ host }: EffectContext, stored: Checkpoint): Progress {
   if (answer === undefined) return succeeded({ status: "expired", at }, at);
   const { by, note, artifact } = answer;
   // The state `resumed` means approved. A denial also resolves the step, with `approved: false`.
-  const verdict = { approved: state === "resumed", ...(note !== undefined && { note }) };
+  const verdict = input.hold ? null : { approved: state === "resumed", ...(note !== undefined && { note }) };
   const value = state === "resumed" ? (answer.value ?? verdict) : verdict;
   const attached = { ...(note !== undefined && { note }), ...(artifact !== undefined && { artifact }) };
   return succeeded({ status: "resolved", value, by, at, ...attached }, at);

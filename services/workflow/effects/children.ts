@@ -61,7 +61,7 @@ async function outcomeOf({ host, row }: EffectContext, { requestId }: EffectRequ
   if (end.state === "completed") return succeeded(output, end.at);
   const what = end.state === "failed" ? "failed" : `was cancelled by ${end.by}`;
   const message = `the child run ${run} ${what}${end.error === undefined ? "" : `: ${end.error.message}`}`;
-  const { error } = failedStep({ code: end.state, message }, "L4027");
+  const { error } = failedStep({ code: end.state, message }, "L4103");
   const detail = { run, ...(end.error && { code: end.error.code }) };
   return { status: "failed", error: { ...error, detail }, endedAt: end.at } as const;
 }
@@ -74,12 +74,12 @@ async function startChild(
 ): Promise<Progress | undefined> {
   const { host, row } = run;
   const tree = { root: row.tree?.root ?? row.runId, depth: (row.tree?.depth ?? 0) + 1 };
-  const refuse = (message: string): Progress => failedStep({ code: ErrorCode.ResourceExhausted, message }, "L4029");
+  const refuse = (message: string): Progress => failedStep({ code: ErrorCode.ResourceExhausted, message }, "L4105");
   if (tree.depth > CHILD_LIMITS.depth) return refuse(`child runs are nested more than ${CHILD_LIMITS.depth} deep`);
   try {
     assertCapacity(host);
   } catch (error) {
-    return failedStep(toCotalError(error), "L4029");
+    return failedStep(toCotalError(error), "L4105");
   }
   if (!(await oneAtATime(addDescendant, host, tree.root, runId)))
     return refuse(`run ${tree.root} and its children have already started ${CHILD_LIMITS.count} child runs`);

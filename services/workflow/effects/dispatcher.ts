@@ -8,6 +8,7 @@
  */
 import { backoffDelay } from "../../../shared/async/backoff.ts";
 import { waitAtMost } from "../../../shared/async/wait.ts";
+import { isInside } from "../../../shared/language/engine/journal.ts";
 import type { EffectKind, EffectOutcome, EffectRequest, Host, JournalEntry } from "../../../shared/language/types.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
@@ -108,6 +109,8 @@ export function createDispatcher(run: EffectContext): Dispatcher {
   return {
     effects: { prepare: (request) => effectOf(request.kind).prepare?.(run, request), perform, cancel },
     idleState: (requests = []) => {
+      // Loading the run again would interrupt an `ask` inside `once`, so the run stays in memory.
+      if (requests.some(({ kind, key }) => kind === "ask" && isInside("once", key))) return undefined;
       const effects = requests.map(({ requestId }) => open.get(requestId));
       const waits = effects.flatMap((effect) => effect?.wait ?? []);
       if (waits.length === 0 || waits.length < requests.length) return undefined;
@@ -141,7 +144,8 @@ async function advance(run: EffectContext, request: EffectRequest, effect: OpenE
 }
 
 /** Stops a pending step from its journal entry alone. */
-export async function stopStep(run: EffectContext, { kind, requestId, external }: JournalEntry): Promise<void> {
+export async function stopStep(run: EffectContext, { kind, requestId, external, hold }: JournalEntry): Promise<void> {
+  if (hold !== undefined) await checkpoint.stop?.(run, { requestId: hold, external }).catch(ignoreRejection);
   if (requestId === undefined || !isEffectKind(kind)) return;
   await effectOf(kind).stop?.(run, { requestId, external }).catch(ignoreRejection);
 }

@@ -5,7 +5,7 @@
  * (§14) mirror that for other readers.
  */
 import { z } from "zod";
-import { keyOf } from "../../../shared/language/index.ts";
+import { keyOf, withAncestors } from "../../../shared/language/engine/journal.ts";
 import type { JournalEntry } from "../../../shared/language/types.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
 import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
@@ -42,8 +42,11 @@ export function undeliveredNotices(entries: readonly JournalEntry[]): (Notice & 
   // A fork spawns its agents again under new names. This maps each name in the original run to the new one.
   const respawned = new Map<unknown, string>();
   for (const entry of entries) {
-    const { kind, status, external, inherited, result } = entry;
-    if (kind === "turn" || kind === "ask") {
+    const { kind, status, external, inherited, result, withdrawn } = entry;
+    if (withdrawn !== undefined) {
+      for (const { id, step } of notices.values())
+        if (withAncestors(step).some((path) => withdrawn.includes(path))) notices.delete(id);
+    } else if (kind === "turn" || kind === "ask") {
       for (const { id } of RecordedNotices.safeParse(external).data?.notices ?? []) notices.delete(id);
     } else if (kind === "notify" && status === "ok") {
       const { requestId, agents, text } = RecordedNotify.parse(external);

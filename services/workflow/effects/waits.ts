@@ -179,12 +179,15 @@ async function firstSilence(run: EffectContext, watch: Watch, since: number, dur
   }
 }
 
-/** Watches the row that reserves the agent's name. A run never reuses a name, so that row tracks this one agent. */
-async function observeDown({ host, admission }: EffectContext, agent: string): Promise<Observation> {
+/**
+ * Watches the row that reserves the agent's name. A run never reuses a name, so that row tracks this one agent, and the
+ * reason is never the standard's `superseded`.
+ */
+async function observeDown({ host, admission, row }: EffectContext, agent: string): Promise<Observation> {
   const watch = host.store.records.watch(nameKey(admission.identity.owner, agent), 0);
   const entry = await leaderLast(host.store.nc, watch.stream, watch.filter);
   const state = entry && NameRow.parse(parseJson(entry.data)).state;
   if (entry !== undefined && (state === "draining" || state === "released"))
-    return { result: { agent, at: entry.timeMs } };
+    return { result: { agent, ...(row.revision ? { reason: "lapsed" } : {}), at: entry.timeMs } };
   return { watches: [{ ...watch, after: entry?.seq ?? 0 }] };
 }

@@ -11,11 +11,11 @@ const CACHED_SOURCE_CHARACTERS = 1024 * 1024;
 
 export type StoredProgram = { readonly source: string; readonly input: Json };
 
-export function createCompiler(): (source: string, name: string) => Program {
+export function createCompiler(): (source: string, name: string, language: string) => Program {
   const cache = new LRUCache<string, Program>({ max: 256, maxSize: CACHED_SOURCE_CHARACTERS });
-  return (source, name) => {
-    const key = `${digestOf(source)} ${name}`;
-    const program = cache.get(key) ?? compile(source, name);
+  return (source, name, language) => {
+    const key = `${digestOf(source)} ${language} ${name}`;
+    const program = cache.get(key) ?? compile(source, name, language);
     cache.set(key, program, { size: source.length + 1 });
     return program;
   };

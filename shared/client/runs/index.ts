@@ -10,6 +10,7 @@
 export { readWorkflow } from "./read-workflow.ts";
 export { runsOf } from "./runs.ts";
 export type { FollowOptions, RunEvent, Runs } from "./types.ts";
+export type { LanguageOption } from "../../protocol/run/language.ts";
 export type {
   ListArgs,
   Run,

@@ -6,6 +6,7 @@ import { assertExactJson } from "../../protocol/base/exact-json.ts";
 import type { CommandName } from "../../protocol/contract/declare.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import { WORKFLOW_CLUSTER } from "../../protocol/run/contract.ts";
+import { withLanguage } from "../../protocol/run/language.ts";
 import * as shape from "../../protocol/run/shapes.ts";
 import { addBuiltinEndpoint } from "../rpc/builtin-digests.ts";
 import type { Call } from "../rpc/caller.ts";
@@ -35,7 +36,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     });
   };
   const runs: Runs = {
-    start: (args) => call("run-start", args, shape.Started),
+    start: async (args) => call("run-start", withLanguage(args), shape.Started),
     list: (filter = {}) => call("run-list", filter, shape.RunPage),
     get: (runId, options) => call("run-show", { ...options, runId }, shape.Run, (options?.waitMs ?? 0) + 5000),
     steps: (runId, options) => call("run-steps", { ...options, runId }, shape.StepPage),
@@ -58,7 +59,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
         if (remaining === 0) return total;
       }
     },
-    setSchedule: (args) => call("schedule-set", args, shape.Schedule),
+    setSchedule: async (args) => call("schedule-set", withLanguage(args), shape.Schedule),
     schedules: async () => (await call("schedule-list", {}, shape.ScheduleList)).schedules,
     deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };

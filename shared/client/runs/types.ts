@@ -1,4 +1,5 @@
 /** The API for workflow runs. */
+import type { LanguageOption } from "../../protocol/run/language.ts";
 import type * as shape from "../../protocol/run/shapes.ts";
 
 /** Options of `Runs.result` and `Runs.follow`. */
@@ -21,7 +22,7 @@ export type RunEvent =
 /** Starts and controls your workflow runs. Requires the capability `run`. */
 export type Runs = {
   /** Validates a program and starts a run. Resolves once the run is stored. With a `key`, it is safe to repeat. */
-  readonly start: (args: shape.StartArgs) => Promise<shape.Started>;
+  readonly start: (args: shape.StartArgs & LanguageOption) => Promise<shape.Started>;
   /** Lists one page of runs, newest first. */
   readonly list: (filter?: shape.ListArgs) => Promise<shape.RunPage>;
   /** Reads a run's state, output and log. */
@@ -48,7 +49,7 @@ export type Runs = {
   /** Deletes runs that ended more than this long ago, and returns their number. Only the operator may call it. */
   readonly prune: (olderThanMs: number) => Promise<number>;
   /** Creates or replaces a schedule. */
-  readonly setSchedule: (args: shape.ScheduleSetArgs) => Promise<shape.Schedule>;
+  readonly setSchedule: (args: shape.ScheduleSetArgs & LanguageOption) => Promise<shape.Schedule>;
   /** Lists your schedules. */
   readonly schedules: () => Promise<shape.Schedule[]>;
   /** Deletes a schedule. Runs that it has started continue. An admin may name another `owner`. */

@@ -10,6 +10,7 @@ import type { Json } from "../../protocol/base/canonical.ts";
 import { isObject } from "../../protocol/base/json.ts";
 import { mapFields } from "../runtime/data.ts";
 import type { AgentHandle, JournalEntry } from "../types.ts";
+import { keyOf, withAncestors } from "./journal.ts";
 import { type Completion, failure } from "./outcomes.ts";
 
 export class Agents {
@@ -18,12 +19,34 @@ export class Agents {
   readonly #respawnedIds = new Map<string, string>();
   readonly #lastInQueue = new Map<string, Promise<void>>();
   readonly #worktreeUsers = new Map<string, string>();
+  /** The entries of successful spawns, by agent id. */
+  readonly #spawns = new Map<string, JournalEntry>();
+  readonly #ended = new Set<string>();
+  readonly #withdrawnPaths = new Set<string>();
+  /** In the standard language: the worktrees in which an agent is being spawned. */
+  readonly spawningIn = new Set<string>();
 
-  register({ kind, status, result, inherited }: JournalEntry): void {
+  register(entry: JournalEntry): void {
+    const { kind, status, result, inherited, endedAgent, withdrawn } = entry;
+    if (endedAgent !== undefined) this.#ended.add(endedAgent);
+    withdrawn?.forEach((path) => this.#withdrawnPaths.add(path));
     if (kind !== "spawn" || status !== "ok" || !isObject(result)) return;
     const handle = (inherited?.result ?? result) as AgentHandle;
     this.#handles.set(handle.agent, handle);
+    this.#spawns.set(handle.agent, entry);
     if (inherited) this.#respawnedIds.set(handle.agent, (result as AgentHandle).agent);
+  }
+
+  spawnOf(agent: string): JournalEntry | undefined {
+    return this.#spawns.get(agent);
+  }
+
+  /** The spawns whose agents have not ended, as far as a run of the standard language knows. */
+  living(): JournalEntry[] {
+    return [...this.#spawns]
+      .filter(([agent]) => !this.#ended.has(agent))
+      .map(([, entry]) => entry)
+      .filter((entry) => !withAncestors(keyOf(entry)).some((path) => this.#withdrawnPaths.has(path)));
   }
 
   /** Replaces the ids of a parent run's agents in a step's input. */

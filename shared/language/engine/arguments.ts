@@ -1,9 +1,11 @@
 /** Parses the arguments of a step or event at run time, before anything is recorded. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { DURATION_HINT, durationsIn } from "../library/duration.ts";
-import { type Field, type Signature, describeInvalid, describeUnknown, fieldCode } from "../library/signatures.ts";
+import { type Field, type Signature, describeInvalid, describeUnknown, fieldCode, signatureFor } from "../library/signatures.ts";
 import { NAME_HINT, isReleasedName } from "../library/step-name.ts";
+import { describeUnsupported } from "../library/unsupported.ts";
 import { toJson } from "../runtime/data.ts";
+import { Halt } from "../runtime/meter.ts";
 import { type Context, Fn, type Value, type ValueRecord, describe, fault, isRecord } from "../runtime/values.ts";
 import type { JsonRecord } from "../types.ts";
 
@@ -36,7 +38,11 @@ function wasRefused(key: string, field: Field, value: Json): boolean {
   return durationsIn(key, value).some((duration) => typeof duration === "number");
 }
 
-export function parseArguments(callee: string, signature: Signature, args: Value[], context: Context): Arguments {
+export function parseArguments(callee: string, base: Signature, args: Value[], context: Context): Arguments {
+  const signature = signatureFor(base, context);
+  // A program that could catch this would take a path that it does not take in the standard.
+  const unsupported = context.legacy ? undefined : describeUnsupported(callee, args, context.standard);
+  if (unsupported !== undefined) throw new Halt("L3101", unsupported);
   if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L4016", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
   const addArgument = (key: string, field: Field, value: Value): void => {
@@ -64,6 +70,7 @@ export function parseArguments(callee: string, signature: Signature, args: Value
   if (!isRecord(options)) throw fault("L3011", `the options of ${callee} must be a record, not ${describe(options)}`);
   for (const key of Object.keys(options)) {
     if (!signature.options.has(key)) throw fault("L3011", describeUnknown(key, signature));
+    if (context.standard && options[key] === undefined) throw fault("L3041", `${key} is undefined, which is not JSON`);
   }
   signature.options.forEach((field, key) => {
     if (field.required || options[key] !== undefined) addArgument(key, field, options[key]);

@@ -9,7 +9,7 @@ import { LIMITS } from "../limits.ts";
 import { STANDARD_LANGUAGE } from "../pins.ts";
 import { type Eventual, after, recover } from "../runtime/eventual.ts";
 import { Halt, type Meter } from "../runtime/meter.ts";
-import { type Context, ProgramError, describe, isPrimitive, isRecord } from "../runtime/values.ts";
+import { type Context, ProgramError, type Value, describe, isPrimitive, isRecord } from "../runtime/values.ts";
 import { START } from "../syntax/tree.ts";
 import type { StepError } from "../types.ts";
 import type { Walk } from "./walk.ts";
@@ -39,6 +39,8 @@ export class Branch implements Context {
   readonly occurrences = new Map<string, number>();
   /** What `cotal.defer` has registered in this branch. */
   readonly cleanUps: CleanUp[] = [];
+  /** In the standard language: the outer values that this branch has passed to steps. See `freezeArguments`. */
+  readonly passed = new Set<Value>();
   /** 0 outside concurrent scopes, and otherwise above that of every earlier branch, whose values it so cannot own. */
   depth = 0;
   calls = 0;

@@ -1,24 +1,31 @@
 /** Every name that a program can use without declaring it. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
+import { describeUnsupported } from "../library/unsupported.ts";
 import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
+import { Halt } from "../runtime/meter.ts";
 import { type Fn, type Value, fault } from "../runtime/values.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
+import { freezeArguments } from "./boundary.ts";
 import { type Branch, CANCELLED } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
 import { runDefer } from "./defer.ts";
 import { runCheckpoint, runEffect, runLand, runSpawn, runWait } from "./effects.ts";
 import { GLOBALS, builtin } from "./globals.ts";
-import { runFanOut, runParallel, runRace } from "./scopes.ts";
+import { runFanOut, runOnce, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
 
 const arity = ({ params, options }: Signature): number => params.length + (options.size > 0 ? 1 : 0);
 
 function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
   const signature = STEP_SIGNATURES[kind];
-  return builtin((args, branch) => run(parseArguments(kind, signature, args, branch), branch), arity(signature));
+  return builtin((args, branch) => {
+    const parsed = parseArguments(kind, signature, args, branch);
+    if (branch.standard) freezeArguments(args.filter((arg) => !Object.values(parsed.local).includes(arg)), branch);
+    return run(parsed, branch);
+  }, arity(signature));
 }
 
 const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
@@ -48,7 +55,15 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
     race: step("race", runRace),
     fanOut: step("fanOut", runFanOut),
     conclave: step("conclave", runConclave),
-    run: builtin((_args, { walk: { run } }) => Object.freeze({ id: run.runId, startedAt: run.pins.startedAt }), 0),
+    once: step("once", runOnce),
+    participant: builtin((args, { standard }) => {
+      throw new Halt("L3101", describeUnsupported("participant", args, standard));
+    }, 1),
+    run: builtin(
+      (_args, { legacy, walk: { run, programHash } }) =>
+        Object.freeze({ id: run.runId, startedAt: run.pins.startedAt, ...(!legacy && { programHash }) }),
+      0,
+    ),
   }),
 );
 

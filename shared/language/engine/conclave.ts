@@ -3,10 +3,9 @@
  * however the body ends. The step's `result` is the opened channel, not the body's value, so a replay runs the body
  * again. The `0` passed to `dispatch` and `requestFor` is the attempt number.
  */
-import type { Json } from "../../protocol/base/canonical.ts";
-import { toResult } from "../runtime/data.ts";
 import { type Value, callable } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
+import { copyResult, freezeArguments } from "./boundary.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
 import { cancel, dispatch, requestFor } from "./dispatch.ts";
 import { Step } from "./step.ts";
@@ -47,16 +46,17 @@ async function open(step: Step): Promise<void> {
   }
 }
 
-async function runBody(step: Step, body: Value): Promise<BranchOutcome<Json>> {
+async function runBody(step: Step, body: Value): Promise<BranchOutcome<Value>> {
   const { branch } = step;
   const channel = step.receive(step.entry?.result ?? null);
   const child = step.child("body");
-  // The body is not concurrent with its parent, so it may change the parent's variables.
-  child.depth = branch.depth;
+  // The body is not concurrent with its parent, so the default language lets it change the parent's variables.
+  if (!branch.standard) child.depth = branch.depth;
   branch.onCancel = () => child.cancel();
-  const outcome = await child.run(async () =>
-    toResult((await callable(body, "the body").call([channel], child)) ?? null, "the result of conclave", child),
+  const outcome = await child.run(() =>
+    copyResult(() => callable(body, "the body").call([channel], child), "the result of conclave", child),
   );
+  if (outcome.status !== "cancelled") freezeArguments(child.passed, branch);
   branch.advanceClock(child.clock);
   return outcome;
 }

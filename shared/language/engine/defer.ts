@@ -55,5 +55,5 @@ async function perform(step: Step, { local }: Arguments, ending: string) {
   const endedAt = Math.max((outcome.status === "cancelled" ? timer : body).clock, step.entry?.startedAt ?? 0);
   if (outcome.status === "ok") return step.settle({ status: "ok" }, endedAt);
   const reason = "error" in outcome ? toStepError(outcome.error).message : "it did not finish before its timeout";
-  return step.settle(failure("L4028", `the clean-up ${step.name} failed: ${reason}`), endedAt);
+  return step.settle(failure("L4104", `the clean-up ${step.name} failed: ${reason}`), endedAt);
 }

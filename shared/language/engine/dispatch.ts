@@ -4,11 +4,13 @@
  */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { truncate } from "../diagnostics.ts";
+import { managedWorktree } from "../library/signatures.ts";
 import { Halt } from "../runtime/meter.ts";
-import type { EffectOutcome, EffectRequest } from "../types.ts";
+import type { AgentHandle, EffectOutcome, EffectRequest } from "../types.ts";
 import { CANCELLED } from "./branch.ts";
-import { requestIdOf } from "./journal.ts";
+import { keyOf, requestIdOf, withAncestors } from "./journal.ts";
 import { type Completion, recordable } from "./outcomes.ts";
+import { expiryOf, toStandardOutcome } from "./standard.ts";
 import type { Step } from "./step.ts";
 import { hostFailure } from "./walk.ts";
 
@@ -19,10 +21,13 @@ export function requestFor(step: Step, attempt: number): EffectRequest {
   const pending = entry?.state === "pending" && (entry.attempt ?? 0) === attempt ? entry : undefined;
   const startedAt = pending?.startedAt ?? step.now();
   const timeLimit = input["duration"] ?? input["timeout"] ?? input["deadline"];
+  const { standard } = step.branch;
+  const { worktree } = input;
+  const dueAt = typeof timeLimit === "number" ? startedAt + timeLimit : undefined;
   return {
     kind,
     // A fork replaces the ids of the original run's agents with those of its own.
-    input: agents.translate(input),
+    input: agents.translate(typeof worktree === "string" ? { ...input, worktree: managedWorktree(worktree) } : input),
     key,
     name,
     line,
@@ -30,9 +35,10 @@ export function requestFor(step: Step, attempt: number): EffectRequest {
     requestId:
       pending?.requestId ?? requestIdOf(run.runId, restarts > 0 ? `${key}~${restarts}` : key, step.inputHash, attempt),
     attempt,
+    standard,
     resumed: pending !== undefined,
     startedAt,
-    dueAt: typeof timeLimit === "number" ? startedAt + timeLimit : undefined,
+    dueAt: standard && kind === "ask" ? expiryOf(step, startedAt) : dueAt,
     external: pending?.external,
   } as EffectRequest;
 }
@@ -47,7 +53,8 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
     if (preparing) request = { ...request, external: await preparing };
     if (branch.cancelled) throw recordCancelled(step);
     const { requestId, startedAt, external } = request;
-    step.begin({ requestId, attempt, startedAt, ...(external !== undefined && { external }) });
+    const expiresAt = branch.standard ? expiryOf(step, startedAt) : undefined;
+    step.begin({ requestId, attempt, startedAt, ...(external !== undefined && { external }), ...(expiresAt !== undefined && { expiresAt }) });
   }
   walk.open.set(key, request);
   // The pending entry must be durable before the host acts.
@@ -62,7 +69,7 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   // A sleep ends at the same logical time however late the host is.
   if (request.kind === "sleep" && outcome.status === "ok")
     return { ...outcome, endedAt: request.startedAt + request.input.duration };
-  return recordable(outcome, key);
+  return branch.standard ? toStandardOutcome(step, recordable(outcome, key)) : recordable(outcome, key);
 }
 
 /** Asks the host for data to record with the pending entry (`external`), such as a wait's start position. */
@@ -80,7 +87,7 @@ function prepare({ branch: { walk }, key }: Step, request: EffectRequest): Promi
 }
 
 /** Returns undefined if the branch is cancelled first. */
-async function perform({ branch, key }: Step, request: EffectRequest): Promise<EffectOutcome | undefined> {
+export async function perform({ branch, key }: Step, request: EffectRequest): Promise<EffectOutcome | undefined> {
   const { walk } = branch;
   walk.assertRunning();
   if (branch.cancelled) return undefined;
@@ -103,6 +110,21 @@ export async function cancel(step: Step, request: EffectRequest): Promise<Comple
   const outcome = await walk.callHost(step.key, () => walk.host.cancel(request));
   if (overdue) return { status: "ok", result: null };
   return outcome?.status === "refused" ? undefined : outcome;
+}
+
+/** Despawns the agents that were spawned in these branches of a scope, by cancelling their spawns. */
+export async function despawnWithin({ branch: { walk, standard }, key: scope }: Step, paths: ReadonlySet<string>): Promise<void> {
+  for (const entry of paths.size > 0 ? walk.agents.living() : []) {
+    const key = keyOf(entry);
+    const { name, line = 0, inputHash, restarts, startedAt, external, result } = entry;
+    const requestId = requestIdOf(walk.run.runId, restarts ? `${key}~${restarts}` : key, inputHash, 0);
+    // An agent that a fork adopted has the request id of the run that it belongs to.
+    if (entry.requestId !== requestId || !withAncestors(key).some((path) => paths.has(path))) continue;
+    const input = { persona: (result as AgentHandle).persona };
+    const request = { key, name, line, input, requestId, startedAt, external, standard, dueAt: undefined };
+    await walk.appended;
+    await walk.callHost(scope, () => walk.host.cancel({ ...request, kind: "spawn", attempt: 0, resumed: true }));
+  }
 }
 
 export function recordCancelled(step: Step): Error {

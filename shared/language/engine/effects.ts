@@ -3,13 +3,17 @@
  * of the program, and `step.deliver` returns or throws a journal entry's outcome to the program.
  */
 import { isObject } from "../../protocol/base/json.ts";
+import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import { type Value, fault, isRecord } from "../runtime/values.ts";
 import type { EffectInputs, EffectKind } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import type { Branch } from "./branch.ts";
 import { dispatch } from "./dispatch.ts";
+import { askPerson, stopInterrupted } from "./hold.ts";
+import { isInside } from "./journal.ts";
 import { type Completion, failure, schemaMismatch } from "./outcomes.ts";
+import { checkWallClock, checkWorktreeIsFree, endedAgentOf, toStandardOutcome } from "./standard.ts";
 import { Step } from "./step.ts";
 
 export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Eventual<Value> {
@@ -21,6 +25,8 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => {
     if (kind === "turn" || kind === "ask") return takeTurn(step);
+    const { worktree } = step.input;
+    if (kind === "spawn" && branch.standard && typeof worktree === "string") return spawnAlone(step, worktree);
     const isChecked = kind === "despawn" && !branch.cancelled;
     const refusal = isChecked ? branch.walk.agents.checkOwn(step.input["agent"] as string) : undefined;
     return refusal ? record(step, refusal) : performAndRecord(step);
@@ -35,9 +41,13 @@ export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
 
 export function runCheckpoint(args: Arguments, branch: Branch): Eventual<Value> {
   const { onExpiry, to } = args.input;
-  if ((onExpiry === "escalate") !== (to !== undefined)) throw fault("L3044");
+  const escalates = onExpiry === "escalate";
+  if (branch.legacy && escalates !== (to !== undefined))
+    throw fault("L3044", '`to` and `onExpiry: "escalate"` must be used together');
+  if (!escalates && to !== undefined) throw fault("L3044");
+  if (branch.standard) args.input["timeout"] ??= DEFAULT_CHECKPOINT_MS;
   return after(runEffect("checkpoint", args, branch), (result) => {
-    if (!isExpired(result) || onExpiry === "proceed") return result;
+    if (!isExpired(result) || onExpiry === "proceed" || (escalates && branch.standard)) return result;
     throw fault("L4007", `nobody answered the checkpoint ${args.name} in time`);
   });
 }
@@ -59,7 +69,16 @@ const isExpired = (result: Value): boolean => isRecord(result) && result["status
 
 async function performAndRecord(step: Step): Promise<Value> {
   for (let attempt = step.entry?.attempt ?? 0; ; attempt += 1) {
-    const outcome = await dispatch(step, attempt);
+    let outcome: Completion | undefined;
+    if (isInside("once", step.key) && step.entry?.state === "pending" && step.entry.attempt === attempt) {
+      outcome = await stopInterrupted(step, attempt);
+      if (outcome === undefined) {
+        const answer = await askPerson(step, attempt);
+        return record(step, answer, answer.endedAt);
+      }
+      if (step.branch.standard) outcome = toStandardOutcome(step, outcome);
+    }
+    outcome ??= await dispatch(step, attempt);
     const verdict = review(step, outcome, attempt);
     if (verdict !== "retry") return record(step, verdict, outcome.endedAt);
   }
@@ -67,15 +86,19 @@ async function performAndRecord(step: Step): Promise<Value> {
 
 export function record(step: Step, outcome: Completion, endedAt = step.now()): Value {
   const { startedAt } = step.entry ?? step.begin({});
-  const entry = step.settle(outcome, Math.max(startedAt, endedAt));
-  step.branch.walk.agents.register(entry);
-  return step.deliver(entry);
+  const fields = step.branch.standard ? { ...outcome, ...endedAgentOf(step, outcome) } : outcome;
+  return step.deliver(step.settle(fields, Math.max(startedAt, endedAt)));
 }
 
 /** Returns the outcome to record for the host's result, or `retry` for an invalid `ask` answer or an escalation. */
 function review({ kind, input, branch }: Step, outcome: Completion, attempt: number): Completion | "retry" {
   if (outcome.status !== "ok") return outcome;
   switch (kind) {
+    case "spawn": {
+      // The host may know the worktree by another name.
+      const { worktree } = input;
+      return worktree && isObject(outcome.result) ? { ...outcome, result: { ...outcome.result, worktree } } : outcome;
+    }
     case "turn":
       return branch.walk.agents.resolveHandoff(input["agent"] as string, outcome.result);
     case "ask": {
@@ -92,6 +115,18 @@ function review({ kind, input, branch }: Step, outcome: Completion, attempt: num
   }
 }
 
+/** In the standard language, a worktree has one living agent. */
+async function spawnAlone(step: Step, worktree: string): Promise<Value> {
+  const { spawningIn } = step.branch.walk.agents;
+  const isNew = step.entry?.state !== "pending";
+  // After a resume, a spawn that was in progress comes first.
+  if (isNew) await Promise.resolve();
+  const refusal = isNew && !step.branch.cancelled ? checkWorktreeIsFree(step, worktree) : undefined;
+  if (refusal) return record(step, refusal);
+  spawningIn.add(worktree);
+  return performAndRecord(step).finally(() => spawningIn.delete(worktree));
+}
+
 /** Performs a `turn` or `ask` once the same agent's earlier ones have ended. */
 async function takeTurn(step: Step): Promise<Value> {
   const { branch } = step;
@@ -105,7 +140,8 @@ async function takeTurn(step: Step): Promise<Value> {
     await branch.untilCancelled(ready);
     // `beginTurn` reserves the agent's Git worktree. A cancelled branch skips it: its step is only cancelled, not run.
     if (branch.cancelled) return await performAndRecord(step);
-    const refusal = agents.beginTurn(agent);
+    const isChecked = branch.standard && step.entry?.state !== "pending";
+    const refusal = (isChecked ? checkWallClock(step) : undefined) ?? agents.beginTurn(agent);
     return refusal ? record(step, refusal) : await performAndRecord(step).finally(() => agents.endTurn(agent));
   } finally {
     leave();

@@ -3,16 +3,21 @@ import { type Json, MAX_DEPTH, nonJsonPath } from "../../protocol/base/canonical
 import { isObject } from "../../protocol/base/json.ts";
 import { CODES, type Code } from "../codes.ts";
 import { truncate } from "../diagnostics.ts";
+import { AnswerFields } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
 import { Halt } from "../runtime/meter.ts";
-import type { AnswerSchema, EffectOutcome } from "../types.ts";
+import type { AnswerSchema, EffectOutcome, EffectRequest } from "../types.ts";
 
 /** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
 
-export function failure(code: Code, message: string = CODES[code][0]): Extract<Completion, { status: "failed" }> {
-  return { status: "failed", error: { code, kind: "runtime", message: truncate(message) } };
+export function failure(code: Code, message: string = CODES[code][0], kind = "runtime"): Extract<Completion, { status: "failed" }> {
+  return { status: "failed", error: { code, kind, message: truncate(message) } };
 }
+
+/** The answer to a checkpoint must match its schema only in the default language, and if it has the form of an `ask`'s. */
+export const enforcedSchema = ({ standard, input }: EffectRequest<"checkpoint">): AnswerSchema | undefined =>
+  standard ? undefined : AnswerFields.safeParse(input.schema).data;
 
 function fieldType(value: unknown): string {
   if (value === null) return "null";

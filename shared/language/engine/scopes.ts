@@ -1,5 +1,5 @@
 /**
- * Runs `parallel`, `race` and `fanOut`: the scopes, whose branches run concurrently.
+ * Runs the scopes `parallel`, `race` and `fanOut`, whose branches run concurrently, and `once`, which has one branch.
  *
  * Invariants
  * 1. A scope ends only after all its branches have, so nothing that it started is still running.
@@ -13,7 +13,7 @@ import { ARRAY_METHODS } from "../library/arrays.ts";
 import { asArray } from "../library/functions.ts";
 import { isBranchKey } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
-import { assertRecordable, delivered, toResult } from "../runtime/data.ts";
+import { assertRecordable, delivered } from "../runtime/data.ts";
 import { Halt } from "../runtime/meter.ts";
 import {
   Fn,
@@ -28,13 +28,15 @@ import {
 } from "../runtime/values.ts";
 import type { JournalEntry } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
+import { copyResult, freezeArguments } from "./boundary.ts";
 import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
+import { despawnWithin } from "./dispatch.ts";
 import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
 
 /** The code and arguments of one branch, as opposed to its running state (`Branch`). */
 export type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
-type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Value> };
+type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Value>; readonly passed: ReadonlySet<Value> };
 type Results = (readonly [key: string, value: Value])[];
 
 /** How the scopes of `Promise` differ from the others. */
@@ -59,16 +61,25 @@ export async function runRace(args: Arguments, branch: Branch): Promise<Value> {
   const arms = armsOf(branches, branch);
   if (arms.length === 0) throw fault("L4016", "race needs at least one branch");
   const [[key, value]] = (await runScope("race", args, arms, branch)) as [Results[number]];
-  return delivered({ winner: Array.isArray(branches) ? Number(key) : key, value }, branch);
+  const index = Array.isArray(branches) ? Number(key) : key;
+  return delivered({ ...(!branch.standard && { winner: index }), ...(!branch.legacy && { index }), value }, branch);
+}
+
+/** The rules for the steps inside it are in `Step` and `hold.ts`. */
+export async function runOnce(args: Arguments, branch: Branch): Promise<Value> {
+  const arm = { key: "in", body: callable(args.local["body"], "the body"), args: [] };
+  return (await runScope("once", args, [arm], branch))[0]?.[1];
 }
 
 /**
  * The branch key of a `fanOut` item if the program gives none: a record's `id`, or else the item itself. Text that is
- * not a valid key, such as a path, is shortened and made unique by a hash.
+ * not a valid key, such as a path, is shortened and made unique by a hash. The standard language takes only an
+ * `id` that is text, as it is.
  */
-const defaultKey = new Fn(([item], { meter }) => {
+const defaultKey = new Fn(([item], { meter, standard }) => {
   const id = isRecord(item) ? item["id"] : item;
-  if (typeof id !== "string" || isBranchKey(id)) return id;
+  if (standard) return isRecord(item) && typeof id === "string" ? id : undefined;
+  if (typeof id !== "string" || isBranchKey(id, LIMITS.keptBranchKeyLength)) return id;
   meter.allocateString(id.length);
   return `${id.slice(0, 48).replace(/[^\w.]/g, "-")}~${digest(id).slice(-12)}`;
 });
@@ -77,7 +88,9 @@ export async function runFanOut(args: Arguments, branch: Branch): Promise<Value>
   const items = [...asArray(args.local["items"])];
   const callback = callable(args.local["body"], "the body");
   const body = new Fn(callbackOf(callback), callback.source);
-  const keys = asArray(await ARRAY_METHODS.map(items, [args.local["key"] ?? defaultKey], branch));
+  const keyOf = args.local["key"] ?? defaultKey;
+  const ofItem = new Fn(([item], context) => callbackOf(keyOf)([item], context));
+  const keys = asArray(await ARRAY_METHODS.map(items, [branch.standard ? ofItem : keyOf], branch));
   const arms = keys.map((key, index): Arm => {
     if (typeof key !== "string" && typeof key !== "number")
       throw fault("L3021", `the key of item ${index} is ${describe(key)}`);
@@ -100,7 +113,7 @@ function checkedKeys(arms: readonly Arm[], branch: Branch): string[] {
   if (arms.length > LIMITS.branches) throw new Halt("L4102", `a scope has more than ${LIMITS.branches} branches`);
   const keys = new Set<string>();
   for (const { key } of arms) {
-    if (!isBranchKey(key)) throw fault("L3025", `"${key}" is not a valid branch key`);
+    if (!isBranchKey(key, branch.legacy ? LIMITS.keptBranchKeyLength : undefined)) throw fault("L3025", `"${key}" is not a valid branch key`);
     if (keys.has(key)) throw fault("L3024", `two branches have the key "${key}"`);
     keys.add(key);
   }
@@ -109,7 +122,7 @@ function checkedKeys(arms: readonly Arm[], branch: Branch): string[] {
 }
 
 export async function runScope(
-  kind: "parallel" | "race" | "fanOut",
+  kind: "parallel" | "race" | "fanOut" | "once",
   args: Arguments,
   arms: Arm[],
   branch: Branch,
@@ -118,11 +131,17 @@ export async function runScope(
   const branches = checkedKeys(arms, branch);
   const step = new Step(kind, args, branch);
   if (!step.entry) step.begin({ branches });
-  const ended = step.settled
-    ? await replay(step, step.settled, arms, rules)
-    : decide(step, arms, await runArms(step, arms, rules), rules);
+  let ended: Ended[];
+  if (step.settled) ended = await replay(step, step.settled, arms, rules);
+  else {
+    const all = await runArms(step, arms, rules);
+    const [first] = all.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
+    const withdrawn = branch.standard ? await withdraw(step, all, first) : [];
+    ended = decide(step, arms, all, first, withdrawn.length > 0 ? { withdrawn } : {});
+  }
   branch.advanceClock(step.entry?.endedAt);
-  return ended.map(({ key, outcome }) => {
+  return ended.map(({ key, outcome, passed }) => {
+    freezeArguments(passed, branch);
     if (outcome.status === "ok") {
       if (rules.uncopied || isExtended(branch)) transferToParent(outcome.value, branch);
       return [key, outcome.value];
@@ -134,11 +153,10 @@ export async function runScope(
 }
 
 async function runArm({ key, body, args }: Arm, child: Branch, { uncopied }: Rules): Promise<Ended> {
-  const outcome = await child.run(async () => {
-    const result = await body.call(args, child);
-    return uncopied ? result : toResult(result ?? null, `the result of ${key}`, child);
-  });
-  return { key, clock: child.clock, outcome };
+  const outcome = await child.run(async () =>
+    uncopied ? await body.call(args, child) : await copyResult(() => body.call(args, child), `the result of ${key}`, child),
+  );
+  return { key, clock: child.clock, outcome, passed: child.passed };
 }
 
 /** Returns the outcomes of the branches that started, in declaration order. */
@@ -167,16 +185,22 @@ async function runArms(step: Step, arms: readonly Arm[], rules: Rules): Promise<
   return ended.filter((result) => result !== undefined);
 }
 
-/** Settles the scope, and returns the branches that make up its result. */
-function decide(step: Step, arms: readonly Arm[], ended: Ended[], rules: Rules): Ended[] {
+/** Despawns the agents of the cancelled branches and of a race's losers. Returns the paths of those branches. */
+async function withdraw(step: Step, ended: readonly Ended[], first: Ended | undefined): Promise<string[]> {
+  const paths = ended
+    .filter((each) => each !== first && (step.kind === "race" || each.outcome.status === "cancelled"))
+    .map(({ key }) => branchPath(step.key, key));
+  await despawnWithin(step, new Set(paths));
+  return paths;
+}
+
+/** Settles the scope, and returns the branches that make up its result. `first` is the deciding branch. */
+function decide(step: Step, arms: readonly Arm[], ended: Ended[], first: Ended | undefined, fields: Partial<JournalEntry>): Ended[] {
   const branches = arms.map(({ key }) => key);
-  const [first] = ended.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
+  const latest = ended.reduce((time, { clock }) => Math.max(time, clock), step.branch.clock);
   if (first === undefined) {
     const status = ended.every(({ outcome }) => outcome.status === "ok") ? "ok" : "cancelled";
-    step.settle(
-      { status, branches },
-      ended.reduce((latest, { clock }) => Math.max(latest, clock), step.branch.clock),
-    );
+    step.settle({ status, branches, ...fields }, latest);
     return ended;
   }
   const { key: winner, outcome, clock } = first;
@@ -188,8 +212,9 @@ function decide(step: Step, arms: readonly Arm[], ended: Ended[], rules: Rules):
       cancel: { winner, losers: losers.map(({ key }) => key) },
       ...(outcome.status === "failed" && { error: toStepError(outcome.error) }),
       ...(step.kind === "race" && { branchDigest: digestBodies(losers, step.branch) }),
+      ...fields,
     },
-    clock,
+    step.branch.standard ? latest : clock,
   );
   return [first];
 }

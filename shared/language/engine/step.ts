@@ -8,11 +8,11 @@ import type { Json } from "../../protocol/base/canonical.ts";
 import { STEP_SIGNATURES } from "../library/signatures.ts";
 import { assertRecordable, canonicalFields, measure, toResult } from "../runtime/data.ts";
 import { Halt, SIZE } from "../runtime/meter.ts";
-import { ProgramError, type Value, type ValueRecord } from "../runtime/values.ts";
+import { ProgramError, type Value, type ValueRecord, fault } from "../runtime/values.ts";
 import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, CANCELLED } from "./branch.ts";
-import { branchPath, digest, keyOf } from "./journal.ts";
+import { branchPath, digest, isInside, keyOf } from "./journal.ts";
 import { never } from "./walk.ts";
 
 /** Hashes the inputs that must be the same on replay. For a scope, these include its kind and name. */
@@ -44,6 +44,7 @@ export class Step {
 
   /** Looks the step up in the journal, and halts the run if it was recorded with other inputs. */
   constructor(kind: StepKind, { name, input }: Arguments, branch: Branch) {
+    if (kind !== "ask" && isInside("once", branch.path)) throw fault("L4028");
     assertRecordable(input, `the input of ${kind}`, branch);
     const label = `${kind}:${name}`;
     this.branch = branch;
@@ -133,6 +134,7 @@ export class Step {
   settle(fields: Partial<JournalEntry>, endedAt: number): JournalEntry {
     const entry = this.update({ state: "settled", ...fields, endedAt });
     this.branch.walk.open.delete(this.key);
+    this.branch.walk.agents.register(entry);
     return entry;
   }
 

@@ -6,7 +6,7 @@
  */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { assertRecordable, toJson } from "../runtime/data.ts";
-import { type Value, callable, describe, fault } from "../runtime/values.ts";
+import { ProgramError, type Value, callable, describe, fault } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, toStepError } from "./branch.ts";
 import { recordCancelled } from "./dispatch.ts";
@@ -15,7 +15,11 @@ import { branchPath } from "./journal.ts";
 import { failure } from "./outcomes.ts";
 import { Step } from "./step.ts";
 
+export const INVALID_CADENCE = "`every` must be above zero, and no longer than `deadline`";
+
 export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Value> {
+  const { every, deadline } = args.input as { every: number; deadline: number };
+  if (branch.standard && (every === 0 || every > deadline)) throw fault("L3047", INVALID_CADENCE);
   const step = new Step("waitUntil", args, branch);
   // Set only when the program is replayed to inspect its journal. `skipped` lists the paths that need no replay.
   const { trace } = branch.walk;
@@ -24,7 +28,6 @@ export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Val
     return step.deliver(step.settled);
   }
   const { startedAt, observations } = step.entry ?? step.begin({});
-  const { every, deadline } = args.input as { every: number; deadline: number };
   const dueAt = startedAt + deadline;
   let last = observations?.at(-1);
   for (let n = 0; trace && last && n <= last.n; n += 1) trace.skipped.add(branchPath(step.key, String(n)));
@@ -46,15 +49,24 @@ export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Val
   return record(step, failure("L4023", `the condition of ${step.name} was not met before its deadline`), last.at);
 }
 
+function toObservation(value: Value, child: Branch): Json {
+  try {
+    return toJson(child.standard ? value : (value ?? null), "the observation", child);
+  } catch (thrown) {
+    throw child.standard && thrown instanceof ProgramError ? fault("L4024", toStepError(thrown).message) : thrown;
+  }
+}
+
 async function observe(
   { local: { probe, terminal } }: Arguments,
   pause: number,
   child: Branch,
 ): Promise<{ value: Json; final: boolean }> {
   if (pause > 0) await runEffect("sleep", { name: "interval", input: { duration: pause }, local: {} }, child);
-  const value = toJson((await callable(probe, "the probe").call([], child)) ?? null, "the observation", child);
+  const value = toObservation(await callable(probe, "the probe").call([], child), child);
   assertRecordable(value, "the observation", child);
-  const final = terminal === undefined ? Boolean(value) : await callable(terminal, "terminal").call([value], child);
+  const byDefault = child.standard ? value !== null : Boolean(value);
+  const final = terminal === undefined ? byDefault : await callable(terminal, "terminal").call([value], child);
   if (typeof final !== "boolean") throw fault("L4024", `\`terminal\` returned ${describe(final)}, not a boolean`);
   return { value, final };
 }

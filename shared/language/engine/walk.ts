@@ -54,6 +54,7 @@ export class Walk {
   readonly memory = new MemoryShare(() => [...this.open.values()].some(({ kind }) => kind === "call"));
   readonly halted = deferred<void>();
   haltedBy: Halt | undefined;
+  programHash = "";
   output: Json = null;
   /** Set by `cotal.continueAsNew`. */
   continued: { readonly input: Json } | undefined;

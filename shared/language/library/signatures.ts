@@ -6,11 +6,13 @@ import { z } from "zod";
 import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../protocol/api/workspace-contract.ts";
 import { isChannel } from "../../protocol/base/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../protocol/base/grammar.ts";
+import { EndpointName } from "../../protocol/endpoint/names.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
+import type { Context } from "../runtime/values.ts";
 import type { StepKind, WaitEvent } from "../types.ts";
 import { Duration } from "./duration.ts";
-import { StepName } from "./step-name.ts";
+import { StepName, isStandardName, stepNameOf } from "./step-name.ts";
 
 export type Field = {
   /** Absent if the field holds functions, which are not part of the step's input. */
@@ -19,6 +21,10 @@ export type Field = {
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;
+  /** What differs in the standard language. */
+  readonly standard?: Field;
+  /** What differs for runs of earlier releases, which may have caught the error. `false` if they lack the option. */
+  readonly legacy?: Field | false;
 };
 
 export type Signature = {
@@ -36,7 +42,7 @@ const Label = z.string().min(1).max(256);
 const Count = z.int().min(1);
 const Interval = Duration.refine((ms) => ms > 0, "expected a duration above zero");
 const Agent = z.object({ agent: Label }, "expected an agent from spawn()").transform(({ agent }) => agent);
-const Agents = z.array(Agent).min(1).max(256);
+const Agents = z.array(Agent).max(256);
 const Channel = z
   .union([z.string(), z.object({ channel: z.string() })], "expected a channel")
   .transform((value) => (typeof value === "string" ? value : value.channel).replace(/^#/, ""))
@@ -55,7 +61,7 @@ const Event = z.discriminatedUnion(
       from: Label.optional(),
       matches: Label.optional(),
     }),
-    z.strictObject({ event: z.literal("idle"), channel: Channel, duration: Count }),
+    z.strictObject({ event: z.literal("idle"), channel: Channel, duration: z.int().min(0) }),
   ],
   "expected replied(), message(), idle() or down()",
 );
@@ -73,6 +79,20 @@ const Fact = z.strictObject({
     .refine((detail) => Object.keys(detail).length <= 8, "expected at most 8 fields")
     .optional(),
 });
+const Token = z.string().refine(isStandardName, 'expected kebab-case, such as "needs-work"');
+const StandardFact = z.strictObject({
+  decision: Token,
+  outcome: Token,
+  detail: z
+    .record(Token.max(32), z.union([line(128), z.number(), z.boolean()]))
+    .refine((detail) => Object.keys(detail).length <= 8, "expected at most 8 fields")
+    .optional(),
+});
+export const AnswerFields = z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"]));
+const PLAIN_WORKTREE = /^[A-Za-z0-9][\w-]{0,63}$/;
+
+/** Returns the name under which a manager keeps a worktree such as `feat/x.y`. */
+export const managedWorktree = (name: string): string => (PLAIN_WORKTREE.test(name) ? name : stepNameOf(name));
 
 const optionalName: Field = { schema: StepName, code: "L3014" };
 const name: Field = { ...optionalName, required: true };
@@ -80,17 +100,17 @@ const agent: Field = { schema: Agent };
 const channel: Field = { schema: Channel };
 const text: Field = { schema: z.string() };
 const interval: Field = { schema: Interval };
+const timeLimit: Field = { schema: Duration, legacy: interval };
+const agents: Field = { schema: Agents, legacy: { schema: z.array(Agent).min(1).max(256) } };
 const anyJson: Field = { schema: z.unknown() };
 const worktree: Field = {
-  schema: z.string().regex(/^[A-Za-z0-9][\w-]{0,63}$/, "expected up to 64 letters, digits, - and _"),
+  schema: Label.regex(/^[A-Za-z0-9][\w.-]*(?:\/[A-Za-z0-9][\w.-]*)*$/, 'expected a name such as "fix" or "feat/x.y"'),
   code: "L3048",
+  legacy: { schema: z.string().regex(PLAIN_WORKTREE, "expected up to 64 letters, digits, - and _") },
 };
 const command: Field = { schema: ExecArgs.shape.command };
 const CHANGE_HINT = "expected the result of a diff step";
-const answerSchema: Field = {
-  schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
-  code: "L4022",
-};
+const answerSchema: Field = { schema: AnswerFields, code: "L4022" };
 
 function signature(
   params: Record<string, Field>,
@@ -113,17 +133,22 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       onFork: { schema: z.enum(["respawn", "adopt"]) },
       // Accepted for compatibility. It has no effect.
       events: anyJson,
+      placement: {
+        schema: z.strictObject({ endpoint: z.literal(EndpointName.Manager), instanceId: Label }),
+        code: "L3048",
+        legacy: false,
+      },
     },
-    ["persona", "model", "variant", "worktree", "role", "join"],
+    ["persona", "model", "variant", "worktree", "role", "join", "placement"],
   ),
-  turn: signature({ agent }, { name, prompt: text, deadline: interval }, ["agent", "deadline", "prompt"]),
+  turn: signature({ agent }, { name, prompt: text, deadline: timeLimit }, ["agent", "deadline", "prompt"]),
   ask: signature(
     { agent },
     {
       name,
       schema: { ...answerSchema, required: true },
       prompt: text,
-      deadline: interval,
+      deadline: timeLimit,
       attempts: { schema: Count.max(100) },
     },
     ["agent", "schema", "deadline", "attempts", "prompt"],
@@ -131,8 +156,8 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
   checkpoint: signature(
     { name, prompt: text },
     {
-      schema: answerSchema,
-      timeout: interval,
+      schema: { schema: z.record(z.string(), z.unknown()), code: "L4022", legacy: answerSchema },
+      timeout: timeLimit,
       onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
       to: { schema: Label },
       change: { schema: z.object(Change.shape, CHANGE_HINT) },
@@ -149,13 +174,13 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     { probe: { code: "L3045" } },
     {
       name,
-      every: { ...interval, code: "L3046", required: true },
-      deadline: { ...interval, code: "L3047", required: true },
+      every: { ...interval, code: "L3046", required: true, standard: { schema: Duration } },
+      deadline: { ...interval, code: "L3047", required: true, standard: { schema: Duration, code: "L3046" } },
       terminal: { code: "L4024" },
     },
     ["every", "deadline"],
   ),
-  notify: signature({ agents: { schema: Agents }, fact: { schema: Fact, code: "L3043" } }, { name: optionalName }, [
+  notify: signature({ agents, fact: { schema: Fact, code: "L3043", standard: { schema: StandardFact } } }, { name: optionalName }, [
     "agents",
     "fact",
   ]),
@@ -167,12 +192,13 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     { name, key: { code: "L3021" }, concurrency: { schema: Count } },
     ["kind", "name"],
   ),
-  conclave: signature({ members: { schema: Agents }, body: { code: "L4011" } }, { name, channel }, [
+  conclave: signature({ members: agents, body: { code: "L4011" } }, { name, channel }, [
     "kind",
     "name",
     "members",
     "channel",
   ]),
+  once: signature({ body: { code: "L4011" } }, { name }, ["kind", "name"]),
   call: signature(
     {
       endpoint: { schema: Label },
@@ -215,12 +241,22 @@ export const DESCRIPTOR_SIGNATURES: Readonly<Record<WaitEvent["event"] | "channe
     { channel },
     { from: { schema: z.union([Agent, Label], "expected an agent or a name") }, matches: { schema: Label } },
   ),
-  idle: signature({ channel, duration: interval }),
+  idle: signature({ channel, duration: timeLimit }),
   channel: signature({ channel }),
 };
 
-export const isBranchKey = (key: string): boolean =>
-  key.length <= LIMITS.branchKeyLength && /^[^/#:\p{Cc}\p{Cs}]+$/u.test(key);
+/** Returns a signature with the fields that it has in a run's language. */
+export function signatureFor(base: Signature, { standard, legacy }: Pick<Context, "standard" | "legacy">): Signature {
+  if (!standard && !legacy) return base;
+  const adapt = ([key, field]: readonly [string, Field]): [string, Field][] => {
+    const changes = standard ? field.standard : field.legacy;
+    return changes === false ? [] : [[key, { ...field, ...changes }]];
+  };
+  return { ...base, params: base.params.flatMap(adapt), options: new Map([...base.options].flatMap(adapt)) };
+}
+
+export const isBranchKey = (key: string, maxLength: number = LIMITS.branchKeyLength): boolean =>
+  key.length <= maxLength && /^[^/#:\p{Cc}\p{Cs}]+$/u.test(key);
 
 /** Returns the code for a field that is missing or invalid. */
 export function fieldCode({ options }: Signature, key: string, field: Field, missing: boolean): Code {

@@ -130,19 +130,19 @@ async function simulateChild(
   shared: Shared,
 ): Promise<Json> {
   if (parent.depth >= CHILD_LIMITS.depth || (shared.children += 1) > CHILD_LIMITS.count)
-    return { error: failure("L4029").error };
-  const invalid = source === undefined ? undefined : check(source, name).find(({ severity }) => severity === "error");
+    return { error: failure("L4105").error };
+  const invalid = source === undefined ? undefined : check(source, name, shared.languageVersion).find(({ severity }) => severity === "error");
   if (invalid) return { error: { code: "L4000", kind: "bad-request", message: invalid.message } };
   const start = { input, seed: `${parent.seed}${key}`, startedAt, depth: parent.depth + 1 };
   const { result, elapsed } = await simulateChain(
-    source === undefined ? program : compile(source, name),
+    source === undefined ? program : compile(source, name, shared.languageVersion),
     start,
     shared,
   );
   if (shared.unscripted) return null;
   if (result.state === "completed") return { result: result.output, after: elapsed };
   const message = `the child run ${RUN_ID} failed${"error" in result ? `: ${result.error.message}` : ""}`;
-  return { error: { code: "L4027", kind: "failed", message }, after: elapsed };
+  return { error: { code: "L4103", kind: "failed", message }, after: elapsed };
 }
 
 function unscriptedError(refusal: Diagnostic, request: EffectRequest): Diagnostic {

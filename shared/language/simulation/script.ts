@@ -4,7 +4,7 @@ import type { Json } from "../../protocol/base/canonical.ts";
 import { badRequest } from "../../protocol/base/errors.ts";
 import { isObject } from "../../protocol/base/json.ts";
 import { Duration } from "../library/duration.ts";
-import { describeInvalid } from "../library/signatures.ts";
+import { AnswerFields, describeInvalid } from "../library/signatures.ts";
 import { stepNameOf } from "../library/step-name.ts";
 import { mapFields } from "../runtime/data.ts";
 import type { AnswerSchema, EffectRequest, FieldType } from "../types.ts";
@@ -68,9 +68,11 @@ export function placeholder(request: EffectRequest): Json | undefined {
     case "ask":
       return fill(request.input.schema);
     case "checkpoint":
-      return fill(request.input.schema ?? { approved: "boolean" });
+      return fill(AnswerFields.safeParse(request.input.schema).data ?? { approved: "boolean" });
     case "wait":
-      return { from: "someone", text: "text" };
+      return request.input.event.event === "down"
+        ? { agent: request.input.event.agent, reason: "lapsed" }
+        : { from: "someone", text: "text" };
     case "call":
       return {};
     case "exec":

@@ -1,7 +1,7 @@
 /** A host with scripted answers, a journal in memory, and a clock that jumps to the next answer when the run waits. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { isObject } from "../../protocol/base/json.ts";
-import { type Completion, failure, schemaMismatch } from "../engine/outcomes.ts";
+import { type Completion, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
 import type {
   EffectInputs,
@@ -99,11 +99,13 @@ export class Simulator implements Host {
     const answer = this.#nextAnswer(request);
     if (answer === undefined) return undefined;
     const endedAt = startedAt + (answer.after ?? 0);
-    if (endedAt > dueAt) return { ...timedOut(request, dueAt), endedAt: dueAt };
+    // An agent or a person cannot answer in no time.
+    const isTooShort = dueAt === startedAt && request.kind !== "wait";
+    if (endedAt > dueAt || isTooShort) return { ...timedOut(request, dueAt), endedAt: dueAt };
     if (answer.error) return { status: "failed", error: answer.error, endedAt };
     const { result = placeholder(request) ?? null } = answer;
-    const mismatch =
-      request.kind === "checkpoint" && request.input.schema && schemaMismatch(request.input.schema, result);
+    const schema = request.kind === "checkpoint" ? enforcedSchema(request) : undefined;
+    const mismatch = schema && schemaMismatch(schema, result);
     if (mismatch)
       return { ...failure("L6001", `the scripted answer to ${request.name} is invalid: ${mismatch}`), endedAt };
     return { status: "ok", result: this.#resultOf(request, result, endedAt), endedAt };

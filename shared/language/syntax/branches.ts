@@ -55,7 +55,7 @@ export function checkBranches(bindings: Bindings, scopes: readonly PromiseScope[
   for (const call of bindings.nodes) {
     const name = builtinCalled(call, bindings);
     if (name === undefined || call.type !== "CallExpression") continue;
-    for (const branch of branchesOf(name, call))
+    for (const branch of branchesOf(name, call, checker.standard))
       enqueue(bindings.definitionOf(branch), name === "fanOut" ? [0] : [], isFunction(branch) ? "inline" : "named");
   }
   for (const { name, call, branches, passed } of scopes) {

@@ -4,8 +4,10 @@
  */
 import type * as ast from "acorn";
 import { argumentCount, describeExtra } from "../engine/arguments.ts";
-import { durationsIn, isStandardDuration } from "../library/duration.ts";
+import { INVALID_CADENCE } from "../engine/wait-until.ts";
+import { Duration, durationsIn, isStandardDuration } from "../library/duration.ts";
 import {
+  AnswerFields,
   DESCRIPTOR_SIGNATURES,
   type Field,
   STEP_SIGNATURES,
@@ -14,8 +16,10 @@ import {
   describeUnknown,
   fieldCode,
   isBranchKey,
+  signatureFor,
 } from "../library/signatures.ts";
 import { isStandardName } from "../library/step-name.ts";
+import { describeUnsupported } from "../library/unsupported.ts";
 import { type Node, type Report, type Reporter, childrenOf, isFunction, keyName } from "./tree.ts";
 
 export type CallChecker = Reporter & {
@@ -29,7 +33,7 @@ export const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRI
 
 export const isStep = (name: string | undefined): boolean => name !== undefined && Object.hasOwn(STEP_SIGNATURES, name);
 
-function propertiesOf(node: Node | undefined): [string, Node][] {
+export function propertiesOf(node: Node | undefined): [string, Node][] {
   if (node?.type !== "ObjectExpression") return [];
   return node.properties.flatMap((item) => {
     const key = item.type === "Property" ? keyName(item) : undefined;
@@ -50,7 +54,7 @@ export const hasKnownKeys = (node: Node | undefined): boolean =>
   node === undefined || (node.type === "ObjectExpression" && propertiesOf(node).length === node.properties.length);
 
 /** Returns the value of a literal, or undefined if any part of it is computed. */
-function literalValue(node: Node | undefined): unknown {
+export function literalValue(node: Node | undefined): unknown {
   if (node?.type === "Literal") return node.value;
   if (node?.type === "TemplateLiteral" && node.expressions.length === 0) return node.quasis[0]?.value.cooked;
   const members = membersOf(node).map(literalValue);
@@ -62,10 +66,10 @@ function literalValue(node: Node | undefined): unknown {
 }
 
 /** Returns the arguments that run as branches, and so cannot change anything outside themselves. */
-export function branchesOf(name: string, { arguments: args }: ast.CallExpression): Node[] {
+export function branchesOf(name: string, { arguments: args }: ast.CallExpression, standard: boolean): Node[] {
   if (name === "parallel" || name === "race") return membersOf(args[0]);
-  if (name === "fanOut") return args.slice(1, 2);
-  if (name === "defer") return args.slice(0, 1);
+  if (name === "fanOut" || (name === "conclave" && standard)) return args.slice(1, 2);
+  if (name === "defer" || name === "once") return args.slice(0, 1);
   return name === "waitUntil" ? [...args.slice(0, 1), ...membersOf(args[1])] : [];
 }
 
@@ -80,18 +84,44 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
     const fix = "write `sort(list, (item) => item.field)`, or `list.toSorted((a, b) => ...)`";
     checker.error("L4016", second, "`sort` takes a key function, not a comparator", fix);
   }
+  const unsupported = describeUnsupported(name, call.arguments.map(outline), checker.standard);
+  if (unsupported !== undefined) return checker.error("L3101", call, unsupported);
   const signature = SIGNATURES.get(name);
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
-  checkArguments(name, signature, call, checker);
+  checkArguments(name, signatureFor(signature, { standard: checker.standard, legacy: false }), call, checker);
   if (name === "parallel" || name === "race") checkBranches(first, checker);
   if (name === "fanOut") checkFanOut(call, checker);
-  if (name === "checkpoint" && third && hasKnownKeys(third)) {
-    const onExpiry = optionOf(third, "onExpiry");
-    const policy = onExpiry ? literalValue(onExpiry) : "fail";
-    // `to` and `onExpiry: "escalate"` must be used together. A computed `onExpiry` cannot be checked here.
-    if (policy !== undefined && (policy === "escalate") !== (optionOf(third, "to") !== undefined))
-      checker.error("L3044", third);
+  if (name === "checkpoint" && third) checkCheckpoint(third, checker);
+  if (name === "waitUntil" && second && checker.standard) {
+    const [every = NaN, deadline = NaN] = ["every", "deadline"].map(
+      (key) => Duration.safeParse(literalValue(optionOf(second, key))).data,
+    );
+    if (every === 0 || every > deadline) checker.error("L3047", second, INVALID_CADENCE);
   }
+  if (name === "once" && isFunction(first)) checkOnce(first.body, checker);
+}
+
+/** Returns a record literal's fields, with `true` for those that are computed. */
+const outline = (node: Node): object =>
+  Object.fromEntries(propertiesOf(node).map(([key, value]) => [key, literalValue(value) ?? true]));
+
+function checkCheckpoint(options: Node, { error, warning, standard }: CallChecker): void {
+  const onExpiry = optionOf(options, "onExpiry");
+  const policy = onExpiry ? literalValue(onExpiry) : "fail";
+  // A computed `onExpiry` cannot be checked here.
+  if (hasKnownKeys(options) && policy !== undefined && policy !== "escalate" && optionOf(options, "to"))
+    error("L3044", options);
+  const schema = optionOf(options, "schema");
+  const value = schema?.type === "ObjectExpression" ? literalValue(schema) : undefined;
+  if (schema && value !== undefined && !standard && !AnswerFields.safeParse(value).success)
+    warning("L4022", schema, "the answer will not be checked against this schema");
+}
+
+/** Leaves functions that the body defines, and might not call, to the engine. */
+function checkOnce(node: Node, checker: CallChecker): void {
+  const callee = checker.builtinCalled(node);
+  if (callee !== "ask" && isStep(callee)) checker.error("L2033", node);
+  else if (!isFunction(node)) for (const child of childrenOf(node)) checkOnce(child, checker);
 }
 
 function checkArguments(name: string, signature: Signature, call: ast.CallExpression, checker: CallChecker): void {
@@ -113,8 +143,8 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
       error("L2034", node);
     } else {
       const invalid = field.schema.safeParse(value).error;
-      // The standard language fails a step with an invalid schema only when it is reached.
-      if (invalid) (standard && code === "L4022" ? warning : error)(code, node, describeInvalid(key, invalid));
+      // A step with an invalid schema fails only when it is reached.
+      if (invalid) (code === "L4022" ? warning : error)(code, node, describeInvalid(key, invalid));
       else if ((key === "timeout" || key === "deadline") && typeof value === "number" && value > 0 && value < 1000)
         warning(code, node, `this ${key} is ${value} milliseconds`, `write "${value}s" or "${value}ms"`);
     }

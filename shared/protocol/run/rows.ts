@@ -116,7 +116,7 @@ export function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunEr
   const unreported = failedCleanUps.filter((message) => message !== end?.error?.message);
   if (unreported.length === 0) return end?.error;
   if (end?.error !== undefined) return { ...end.error, message: [end.error.message, ...unreported].join("; ") };
-  return { code: "L4028", message: unreported.join("; "), next: `see what is left to do with cotal run show ${runId}` };
+  return { code: "L4104", message: unreported.join("; "), next: `see what is left to do with cotal run show ${runId}` };
 }
 
 /** A position in the chat stream, and the later posts that waits have already returned. */

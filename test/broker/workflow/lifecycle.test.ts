@@ -182,14 +182,14 @@ describe("a child run", () => {
 
   test("that fails, is cancelled or does not compile is an error that the parent can catch", async () => {
     expect(await outputOf(await start(parentOf('assert(false, "broken");')))).toMatchObject({
-      code: "L4027",
+      code: "L4103",
       kind: "failed",
       message: matching(/broken/),
       detail: { code: "L4012" },
     });
     const runId = await start(parentOf(GATE));
     await space.runs.cancel(await firstChild(runId));
-    expect(await outputOf(runId)).toMatchObject({ code: "L4027", kind: "cancelled" });
+    expect(await outputOf(runId)).toMatchObject({ code: "L4103", kind: "cancelled" });
     const invalid =
       'try { await cotal.child(1, { name: "sub", source: "(" }); } catch (error) { cotal.output(error.kind); }';
     expect(await outputOf(await start(invalid))).toBe("bad-request");
@@ -236,13 +236,13 @@ describe("a child run", () => {
   test("is refused beyond the limits on depth and number", async () => {
     const deep =
       'try { cotal.output(await cotal.child(cotal.input + 1, { name: "sub" })); } catch (error) { cotal.output([cotal.input, error.code]); }';
-    expect(await outputOf(await start(deep))).toEqual([8, "L4029"]);
+    expect(await outputOf(await start(deep))).toEqual([8, "L4105"]);
     const runId = await start(
       `if (!cotal.input) { ${GATE} for (const n of [1, 2]) { await cotal.child(n, { name: "sub" }); } }`,
     );
     await host.store.workflow.create(workflowKey.descendants(runId), { runs: Array.from({ length: 999 }, String) });
     await sendAtGate(runId, "none");
-    expect([await outputOf(runId), childrenOf(runId).length]).toMatchObject([{ code: "L4029" }, 1]);
+    expect([await outputOf(runId), childrenOf(runId).length]).toMatchObject([{ code: "L4105" }, 1]);
   });
 });
 
@@ -348,7 +348,7 @@ describe("a clean-up", () => {
 
   test("that fails or cannot run is in the run's error, however the run ended", async () => {
     const failing = locked('assert(false, "stuck");');
-    const error = { code: "L4028", message: "the clean-up unlock failed: stuck" };
+    const error = { code: "L4104", message: "the clean-up unlock failed: stuck" };
     expect(await cancelled(failing)).toMatchObject({ error });
     const lost = await space.finish(`await race({ a: async () => { ${failing} }, b: () => sleep("1ms") });`);
     expect(lost).toMatchObject({ state: "completed", error });

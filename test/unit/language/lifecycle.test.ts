@@ -64,7 +64,7 @@ test.each([
   const result = await host.finish(`${defer("a")} cotal.defer(${body}, { name: "bad", timeout: "1m" });`);
   expect(result).toMatchObject({
     state: "failed",
-    error: { code: "L4028", message: `the clean-up bad failed: ${reason}` },
+    error: { code: "L4104", message: `the clean-up bad failed: ${reason}` },
   });
   expect(posts(host)).toEqual(["a completed"]);
 });
@@ -134,7 +134,7 @@ test("a simulation runs a child with the same script, unless the script answers 
     unused: [],
   });
   expect(outcomeOf((await simulate({ sub: { result: 6 } })).result)).toEqual([6]);
-  expect(outcomeOf((await simulate({ inner: { error: "no" } })).result)).toBe("L4027");
+  expect(outcomeOf((await simulate({ inner: { error: "no" } })).result)).toBe("L4103");
   expect((await simulate({})).result).toMatchObject({
     error: { code: "L6001", message: expect.stringContaining("inner") },
   });
@@ -148,7 +148,7 @@ test("a script can name a step as the program wrote it", async () => {
 test("a simulation applies the limit on nested children", async () => {
   const source =
     'try { cotal.output(await cotal.child(cotal.input + 1, { name: "sub" })); } catch (error) { cotal.output([cotal.input, error.code]); }';
-  expect(outcomeOf((await dryRun(compile(source), { input: 0 })).result)).toEqual([8, "L4029"]);
+  expect(outcomeOf((await dryRun(compile(source), { input: 0 })).result)).toEqual([8, "L4105"]);
 });
 
 test("the programs in the reference of steps run", async () => {

@@ -1,0 +1,21 @@
+/** The parts of the standard language that Cotal refuses (L3101), before the run if it can and otherwise during it. */
+import { isObject } from "../../protocol/base/json.ts";
+
+const has = (value: unknown, key: string): boolean => isObject(value) && value[key] !== undefined;
+
+/** Says why a call of a built-in function is refused, and what to do instead. */
+export function describeUnsupported(callee: string, [first, options]: readonly unknown[], standard: boolean) {
+  if (callee === "participant")
+    return "`participant` is not supported; ask a person with `checkpoint`, or wait for their `message`";
+  const isReplied = callee === "replied" || (callee === "wait" && isObject(first) && first["event"] === "replied");
+  if (isReplied && standard)
+    return "`replied` is not supported in language 2; use the result of `turn`, or `message(channel, { from: agent })`";
+  if (callee !== "spawn") return undefined;
+  if (has(first, "prompt") && !has(first, "persona"))
+    return "an inline persona is not supported; define the persona first, and pass its name";
+  if (has(options, "cwd")) return "the option `cwd` is not supported; use `worktree`, or choose a manager with `placement`";
+  if (has(options, "runtime")) return "the option `runtime` is not supported; the persona says how its agent runs";
+  if (standard && isObject(options) && options["events"] === false)
+    return "`events: false` is not supported in language 2; remove the option";
+  return undefined;
+}
