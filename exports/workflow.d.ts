@@ -34,7 +34,9 @@ declare namespace Cotal {
     join?: readonly (string | Channel)[];
     role?: string;
     permits?: { turns?: number; wallClock?: Duration };
-    supervise?: Data;
+    supervise?: { restarts: number; window?: Duration } | { maxRestarts?: number; restartWindow?: Duration } | boolean;
+    /** The manager that runs the agent. */
+    placement?: { endpoint: "manager"; instanceId: string };
     events?: Data;
     /** Whether a fork of the run starts a new agent (the default) or uses this one. */
     onFork?: "respawn" | "adopt";
@@ -84,6 +86,8 @@ declare namespace Cotal {
     readonly removed: number;
     /** How many commits the branch that the worktree started from has that the change lacks. */
     readonly behind: number;
+    /** Paths in the worktree that Git ignores, and that the change therefore lacks. */
+    readonly ignored?: readonly string[];
   };
 
   type LandResult = {
@@ -100,6 +104,8 @@ declare namespace Cotal {
     readonly detail?: string;
     readonly conflicts?: readonly string[];
     readonly url?: string;
+    /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
+    readonly checked?: boolean;
   };
 }
 
@@ -159,7 +165,8 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
   name: string,
   prompt: string,
   options?: {
-    schema?: S;
+    /** The answer is checked only against a schema that maps fields to types. */
+    schema?: S | Record<string, unknown>;
     timeout?: Cotal.Duration;
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
@@ -199,7 +206,7 @@ declare function parallel<const B extends Cotal.Branches>(
 declare function race<const B extends Cotal.Branches>(
   branches: B,
   options?: Partial<Cotal.Named>,
-): Promise<{ [Key in keyof B]: { readonly winner: Key; readonly value: Cotal.Results<B>[Key] } }[keyof B]>;
+): Promise<{ [Key in keyof B]: { readonly index: Key; readonly winner: Key; readonly value: Cotal.Results<B>[Key] } }[keyof B]>;
 /** Runs one branch per item, and returns the results in the items' order. */
 declare function fanOut<T, R>(
   items: readonly T[],
@@ -212,6 +219,10 @@ declare function conclave<R>(
   body: (channel: Cotal.Channel) => R,
   options: Cotal.Named & { channel?: string | Cotal.Channel },
 ): Promise<Awaited<R>>;
+/** Runs a body whose `ask` steps the run never sends twice. If one is interrupted, a person gives its result. */
+declare function once<R>(body: () => R, options: Cotal.Named): Promise<Awaited<R>>;
+/** @deprecated The standard language reserves this name, but Cotal refuses the call (L3101). */
+declare function participant(options?: Partial<Cotal.Named>): never;
 
 declare function replied(agent: Cotal.Agent): Cotal.Event<Cotal.Message>;
 /** `matches` is text that the message must contain. */
@@ -223,9 +234,9 @@ declare function idle(
   channel: string | Cotal.Channel,
   duration: Cotal.Duration,
 ): Cotal.Event<{ readonly channel: string; readonly at: number }>;
-declare function down(agent: Cotal.Agent): Cotal.Event<{ readonly agent: string; readonly at: number }>;
+declare function down(agent: Cotal.Agent): Cotal.Event<{ readonly agent: string; readonly reason: string; readonly at: number }>;
 declare function channel(name: string): Cotal.Channel;
-declare function run(): { readonly id: string; readonly startedAt: number };
+declare function run(): { readonly id: string; readonly startedAt: number; readonly programHash: string };
 
 declare function keys(record: object): string[];
 declare function values<T>(record: Readonly<Record<string, T>>): T[];

@@ -41,7 +41,7 @@ export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
   {
     name: "sleep, post and wait",
     source: `
-      const before = now();
+      const before = await once(() => now(), { name: "start" });
       await sleep("5ms");
       await cotal.post("general", "drew " + random() + " at " + now(), { name: "report" });
       const missed = await wait(message("general", { matches: "nobody writes this" }), { name: "missed", timeout: "20ms" });

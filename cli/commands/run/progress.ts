@@ -65,6 +65,12 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   const { prompt, schema, ...input } = isObject(step.input) ? step.input : {};
   const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
   if (step.child !== undefined) return ["Waiting for a child run.", `  next: cotal run show ${step.child}`];
+  if (step.held === true) {
+    return [
+      `Waiting for a person${until}: ${stepLabel(step).trim()} was interrupted, and its work may or may not be done.`,
+      `  next: find out, then give its result: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value JSON`,
+    ];
+  }
   if (step.kind !== "checkpoint") {
     const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"] ?? input["command"];
     return [
@@ -161,7 +167,7 @@ export async function followRun(
 
 async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
-  if (step.kind !== "checkpoint" || step.state !== "pending" || out.json) return;
+  if ((step.kind !== "checkpoint" && step.held !== true) || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   const full = pending?.steps.find(({ key }) => key === step.key);

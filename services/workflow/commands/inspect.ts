@@ -133,7 +133,10 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
     startedAt,
     endedAt,
     // A clean-up's timeout counts from its start, not from its registration.
-    deadline: typeof limitMs === "number" && kind !== "defer" ? Math.ceil(startedAt + limitMs) : undefined,
+    deadline:
+      (kind === "ask" ? entry.expiresAt : undefined) ??
+      (typeof limitMs === "number" && kind !== "defer" ? Math.ceil(startedAt + limitMs) : undefined),
+    held: entry.hold === undefined ? undefined : true,
     child: kind === "child" ? (external as { run: string } | undefined)?.run : undefined,
   };
 }

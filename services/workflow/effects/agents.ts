@@ -130,7 +130,7 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
 const StandardSupervision = z.strictObject({ restarts: z.int().min(0), window: Duration.default(600_000) });
 
 /** Converts a step's `supervise` option, written as in the standard or a persona file, to the manager's argument. */
-export function supervisionOf(value: unknown): SpawnArgs["supervise"] {
+function supervisionOf(value: unknown): SpawnArgs["supervise"] {
   const standard = StandardSupervision.safeParse(value).data;
   if (standard) return { maxRestarts: standard.restarts, restartWindowMs: standard.window };
   const { success, data } = PersonaFields.shape.supervise.safeParse(value);

@@ -65,12 +65,15 @@ export function runLand(args: Arguments, branch: Branch): Eventual<Value> {
   return runEffect("land", args, branch);
 }
 
+/** A step that the engine itself fails is also pending for a moment, but has no request id. */
+const wasDispatched = ({ entry }: Step): boolean => entry?.state === "pending" && entry.requestId !== undefined;
+
 const isExpired = (result: Value): boolean => isRecord(result) && result["status"] === "expired";
 
 async function performAndRecord(step: Step): Promise<Value> {
   for (let attempt = step.entry?.attempt ?? 0; ; attempt += 1) {
     let outcome: Completion | undefined;
-    if (isInside("once", step.key) && step.entry?.state === "pending" && step.entry.attempt === attempt) {
+    if (isInside("once", step.key) && wasDispatched(step) && step.entry?.attempt === attempt) {
       outcome = await stopInterrupted(step, attempt);
       if (outcome === undefined) {
         const answer = await askPerson(step, attempt);
@@ -118,7 +121,7 @@ function review({ kind, input, branch }: Step, outcome: Completion, attempt: num
 /** In the standard language, a worktree has one living agent. */
 async function spawnAlone(step: Step, worktree: string): Promise<Value> {
   const { spawningIn } = step.branch.walk.agents;
-  const isNew = step.entry?.state !== "pending";
+  const isNew = !wasDispatched(step);
   // After a resume, a spawn that was in progress comes first.
   if (isNew) await Promise.resolve();
   const refusal = isNew && !step.branch.cancelled ? checkWorktreeIsFree(step, worktree) : undefined;
@@ -140,7 +143,7 @@ async function takeTurn(step: Step): Promise<Value> {
     await branch.untilCancelled(ready);
     // `beginTurn` reserves the agent's Git worktree. A cancelled branch skips it: its step is only cancelled, not run.
     if (branch.cancelled) return await performAndRecord(step);
-    const isChecked = branch.standard && step.entry?.state !== "pending";
+    const isChecked = branch.standard && !wasDispatched(step);
     const refusal = (isChecked ? checkWallClock(step) : undefined) ?? agents.beginTurn(agent);
     return refusal ? record(step, refusal) : await performAndRecord(step).finally(() => agents.endTurn(agent));
   } finally {

@@ -101,6 +101,8 @@ export const RunStep = z.object({
   deadline: count.optional(),
   /** The run that a `child` step started. */
   child: unlisted(runId),
+  /** True for an interrupted `ask` inside `once`, whose result a person is asked for. */
+  held: unlisted(z.boolean()),
   /** What a finished `turn` or `ask` used. */
   usage: unlisted(Usage),
 });

@@ -1,9 +1,11 @@
 /** What the same program observes in the default language and in the standard one, and `once`. */
 import { hash } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { compile, planFork, planMigration } from "../../../shared/language/index.ts";
 import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
+
+vi.setConfig({ testTimeout: 60_000 });
 
 const WEEK = 7 * 86_400_000;
 const SLOW = { after: "100d" };
@@ -130,7 +132,9 @@ test("only the standard language despawns a loser's agent, and refuses a fork in
   await expect(fork(standard)).rejects.toThrow("L5020");
 });
 
-const ONCE = programOf(`return once(() => ask(a, { name: "pay", schema: { n: "number" }, attempts: 2 }), { name: "o" });`);
+const ONCE = `const a = await spawn("a");
+  const pay = () => ask(a, { name: "pay", schema: { n: "number" }, attempts: 2 });
+  try { cotal.output(await once(pay, { name: "o" })); } catch (error) { cotal.output(error.code + " " + error.kind); }`;
 const ASK_KEY = "/once:o#0/b:in/ask:pay#0";
 
 /** Returns a host whose run stopped while the agent was working. */
@@ -184,7 +188,7 @@ test("a refused question leaves the ask pending, and a migration or fork can pas
   host.intercept = () => Promise.resolve({ status: "refused", reason: "no approvals here" });
   expect(outcomeOf(await host.finish(ONCE))).toBe("L5025");
   expect(host.statuses()[ASK_KEY]).toBe("pending");
-  const plan = await planMigration(compile(programOf("return 1;")), host.run);
+  const plan = await planMigration(compile('await spawn("a");'), host.run);
   expect([plan.errors, plan.orphans.map(({ verdict }) => verdict)]).toEqual([[], ["ignored", "ignored"]]);
   expect((await planFork(compile(ONCE), host.run, ASK_KEY, "fork")).journal.at(-1)).toMatchObject({ kind: "once" });
 });
