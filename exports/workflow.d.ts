@@ -206,7 +206,9 @@ declare function parallel<const B extends Cotal.Branches>(
 declare function race<const B extends Cotal.Branches>(
   branches: B,
   options?: Partial<Cotal.Named>,
-): Promise<{ [Key in keyof B]: { readonly index: Key; readonly winner: Key; readonly value: Cotal.Results<B>[Key] } }[keyof B]>;
+): Promise<
+  { [Key in keyof B]: { readonly index: Key; readonly winner: Key; readonly value: Cotal.Results<B>[Key] } }[keyof B]
+>;
 /** Runs one branch per item, and returns the results in the items' order. */
 declare function fanOut<T, R>(
   items: readonly T[],
@@ -234,7 +236,9 @@ declare function idle(
   channel: string | Cotal.Channel,
   duration: Cotal.Duration,
 ): Cotal.Event<{ readonly channel: string; readonly at: number }>;
-declare function down(agent: Cotal.Agent): Cotal.Event<{ readonly agent: string; readonly reason: string; readonly at: number }>;
+declare function down(
+  agent: Cotal.Agent,
+): Cotal.Event<{ readonly agent: string; readonly reason: string; readonly at: number }>;
 declare function channel(name: string): Cotal.Channel;
 declare function run(): { readonly id: string; readonly startedAt: number; readonly programHash: string };
 

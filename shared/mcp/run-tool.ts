@@ -83,11 +83,14 @@ const withCursor = (rows: object[], cursor?: string | number) =>
 const language = () => import("../language/index.ts");
 
 const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs) => Promise<object | object[]>>> = {
-  check: async (args) => ({ problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)) }),
+  check: async (args) => ({
+    problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)),
+  }),
   simulate: async (args) => {
     const { compile, dryRun } = await language();
     const { source, input, language: languageVersion } = programOf(args);
-    return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion })).result;
+    return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion }))
+      .result;
   },
   start: async (args, runs) => brief(await runs.start({ ...programOf(args), key: optional(args.key) })),
   list: async ({ cursor }, runs) => {

@@ -23,7 +23,8 @@ export const loadProgram = (file: string, out: Output, language?: string): Progr
 /** Accepts a program for an existing run in either language. The host checks it in the run's own. */
 export function loadReplacement(file: string, out: Output): Program | undefined {
   const { source } = readWorkflow(file);
-  const isValid = (language: string): boolean => check(source, file, language).every(({ severity }) => severity !== "error");
+  const isValid = (language: string): boolean =>
+    check(source, file, language).every(({ severity }) => severity !== "error");
   return load(source, file, out, [LANGUAGE_VERSION, STANDARD_LANGUAGE].find(isValid));
 }
 

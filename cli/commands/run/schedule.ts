@@ -16,7 +16,13 @@ import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRun
 import { languageOption, loadProgram } from "./program-file.ts";
 import { INPUT_OPTION } from "./start.ts";
 
-type SetOptions = LanguageOption & { cron: string; name?: string; timeZone?: string; input?: string; overlap?: boolean };
+type SetOptions = LanguageOption & {
+  cron: string;
+  name?: string;
+  timeZone?: string;
+  input?: string;
+  overlap?: boolean;
+};
 
 export function registerSchedule(run: Command): void {
   const schedule = run.command("schedule").description("Start runs on a cron schedule.");

@@ -45,7 +45,10 @@ export function registerStart(run: Command): void {
   handle(forkCommand, fork);
 }
 
-async function start(invocation: Invocation<Options & LanguageOption & { input?: string; seed?: string }>, file = ""): Promise<Exit> {
+async function start(
+  invocation: Invocation<Options & LanguageOption & { input?: string; seed?: string }>,
+  file = "",
+): Promise<Exit> {
   const { options, out } = invocation;
   const input = await jsonArgument("--input", options.input);
   const { key, seed, language } = options;

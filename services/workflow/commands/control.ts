@@ -24,7 +24,8 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
-    ([key, { kind, name, hold }]) => (kind === "checkpoint" || hold !== undefined) && [undefined, key, name].includes(step),
+    ([key, { kind, name, hold }]) =>
+      (kind === "checkpoint" || hold !== undefined) && [undefined, key, name].includes(step),
   );
   const open = asked.filter(([, { state }]) => state === "pending");
   if (open.length > 1) {

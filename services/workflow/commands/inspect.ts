@@ -109,7 +109,10 @@ async function readSteps(
 ): Promise<{ readonly views: readonly StepView[]; readonly position: number }> {
   if (after === undefined) {
     const run = await readRunState(host.store, row);
-    return { views: await describeSteps(host.compile(run.source, row.name, run.pins.languageVersion), run), position: run.position };
+    return {
+      views: await describeSteps(host.compile(run.source, row.name, run.pins.languageVersion), run),
+      position: run.position,
+    };
   }
   const { entries, lastSeq } = await readJournal(host.store, row.runId, { after });
   return { views: [...foldJournal(entries)].map(([key, entry]) => ({ key, entry })), position: lastSeq };

@@ -50,7 +50,9 @@ export type NewRun = StartArgs & {
 
 export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
   const { name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
-  const { source, language } = fork ? { source: request.source, language: fork.pins.languageVersion } : splitLanguage(request.source);
+  const { source, language } = fork
+    ? { source: request.source, language: fork.pins.languageVersion }
+    : splitLanguage(request.source);
   const programHash = host.compile(source, name, language).hash;
   checkInput(input);
   const startedBy = dotForm(starter);
@@ -58,7 +60,13 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   let runId = encodeToken(randomBytes(RUN_ID_LENGTH), RUN_ID_LENGTH);
   if (startId !== undefined) {
     // Keys that earlier releases bound have no language in their fingerprint.
-    const content = [programHash, input, seed ?? null, fork?.from ?? null, ...(language === LANGUAGE_VERSION ? [] : [language])];
+    const content = [
+      programHash,
+      input,
+      seed ?? null,
+      fork?.from ?? null,
+      ...(language === LANGUAGE_VERSION ? [] : [language]),
+    ];
     runId = await bindKey(host, startId, runId, derivedId(content));
     const existing = await host.table.read(runId);
     if (existing !== undefined) {
@@ -89,7 +97,12 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   }
 }
 
-async function createFirstRun(host: HostContext, row: RunRow, { source, input = null, seed, starter, fork }: NewRun, languageVersion: string) {
+async function createFirstRun(
+  host: HostContext,
+  row: RunRow,
+  { source, input = null, seed, starter, fork }: NewRun,
+  languageVersion: string,
+) {
   assertCapacity(host);
   const pins = fork?.pins ?? resolvePins(row.runId, row.createdAt, { seed, languageVersion });
   const entries = await fork?.journal(row.runId);

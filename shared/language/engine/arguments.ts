@@ -1,7 +1,14 @@
 /** Parses the arguments of a step or event at run time, before anything is recorded. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { DURATION_HINT, durationsIn } from "../library/duration.ts";
-import { type Field, type Signature, describeInvalid, describeUnknown, fieldCode, signatureFor } from "../library/signatures.ts";
+import {
+  type Field,
+  type Signature,
+  describeInvalid,
+  describeUnknown,
+  fieldCode,
+  signatureFor,
+} from "../library/signatures.ts";
 import { NAME_HINT, isReleasedName } from "../library/step-name.ts";
 import { describeUnsupported } from "../library/unsupported.ts";
 import { toJson } from "../runtime/data.ts";

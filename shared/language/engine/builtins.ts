@@ -23,7 +23,11 @@ function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual
   const signature = STEP_SIGNATURES[kind];
   return builtin((args, branch) => {
     const parsed = parseArguments(kind, signature, args, branch);
-    if (branch.standard) freezeArguments(args.filter((arg) => !Object.values(parsed.local).includes(arg)), branch);
+    if (branch.standard)
+      freezeArguments(
+        args.filter((arg) => !Object.values(parsed.local).includes(arg)),
+        branch,
+      );
     return run(parsed, branch);
   }, arity(signature));
 }

@@ -54,7 +54,13 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
     if (branch.cancelled) throw recordCancelled(step);
     const { requestId, startedAt, external } = request;
     const expiresAt = branch.standard ? expiryOf(step, startedAt) : undefined;
-    step.begin({ requestId, attempt, startedAt, ...(external !== undefined && { external }), ...(expiresAt !== undefined && { expiresAt }) });
+    step.begin({
+      requestId,
+      attempt,
+      startedAt,
+      ...(external !== undefined && { external }),
+      ...(expiresAt !== undefined && { expiresAt }),
+    });
   }
   walk.open.set(key, request);
   // The pending entry must be durable before the host acts.
@@ -113,7 +119,10 @@ export async function cancel(step: Step, request: EffectRequest): Promise<Comple
 }
 
 /** Despawns the agents that were spawned in these branches of a scope, by cancelling their spawns. */
-export async function despawnWithin({ branch: { walk, standard }, key: scope }: Step, paths: ReadonlySet<string>): Promise<void> {
+export async function despawnWithin(
+  { branch: { walk, standard }, key: scope }: Step,
+  paths: ReadonlySet<string>,
+): Promise<void> {
   for (const entry of paths.size > 0 ? walk.agents.living() : []) {
     const key = keyOf(entry);
     const { name, line = 0, inputHash, restarts, startedAt, external, result } = entry;

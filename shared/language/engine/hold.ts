@@ -48,7 +48,9 @@ export async function askPerson(step: Step, attempt: number): Promise<Completion
   const outcome = (await perform(step, request)) ?? (await cancel(step, request));
   if (outcome === undefined) throw recordCancelled(step);
   if (outcome.status === "refused")
-    throw new Halt("L5025", `this host cannot ask for the result of ${step.key}: ${outcome.reason}`, { step: step.key });
+    throw new Halt("L5025", `this host cannot ask for the result of ${step.key}: ${outcome.reason}`, {
+      step: step.key,
+    });
   if (outcome.status === "failed") return outcome;
   const { result, endedAt = step.now() } = outcome;
   if (isObject(result) && result["status"] === "resolved")

@@ -11,7 +11,11 @@ import type { AnswerSchema, EffectOutcome, EffectRequest } from "../types.ts";
 /** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
 
-export function failure(code: Code, message: string = CODES[code][0], kind = "runtime"): Extract<Completion, { status: "failed" }> {
+export function failure(
+  code: Code,
+  message: string = CODES[code][0],
+  kind = "runtime",
+): Extract<Completion, { status: "failed" }> {
   return { status: "failed", error: { code, kind, message: truncate(message) } };
 }
 

@@ -36,7 +36,12 @@ import { Step } from "./step.ts";
 
 /** The code and arguments of one branch, as opposed to its running state (`Branch`). */
 export type Arm = { readonly key: string; readonly body: Fn; readonly args: Value[] };
-type Ended = { readonly key: string; readonly clock: number; readonly outcome: BranchOutcome<Value>; readonly passed: ReadonlySet<Value> };
+type Ended = {
+  readonly key: string;
+  readonly clock: number;
+  readonly outcome: BranchOutcome<Value>;
+  readonly passed: ReadonlySet<Value>;
+};
 type Results = (readonly [key: string, value: Value])[];
 
 /** How the scopes of `Promise` differ from the others. */
@@ -113,7 +118,8 @@ function checkedKeys(arms: readonly Arm[], branch: Branch): string[] {
   if (arms.length > LIMITS.branches) throw new Halt("L4102", `a scope has more than ${LIMITS.branches} branches`);
   const keys = new Set<string>();
   for (const { key } of arms) {
-    if (!isBranchKey(key, branch.legacy ? LIMITS.keptBranchKeyLength : undefined)) throw fault("L3025", `"${key}" is not a valid branch key`);
+    if (!isBranchKey(key, branch.legacy ? LIMITS.keptBranchKeyLength : undefined))
+      throw fault("L3025", `"${key}" is not a valid branch key`);
     if (keys.has(key)) throw fault("L3024", `two branches have the key "${key}"`);
     keys.add(key);
   }
@@ -154,7 +160,9 @@ export async function runScope(
 
 async function runArm({ key, body, args }: Arm, child: Branch, { uncopied }: Rules): Promise<Ended> {
   const outcome = await child.run(async () =>
-    uncopied ? await body.call(args, child) : await copyResult(() => body.call(args, child), `the result of ${key}`, child),
+    uncopied
+      ? await body.call(args, child)
+      : await copyResult(() => body.call(args, child), `the result of ${key}`, child),
   );
   return { key, clock: child.clock, outcome, passed: child.passed };
 }
@@ -195,7 +203,13 @@ async function withdraw(step: Step, ended: readonly Ended[], first: Ended | unde
 }
 
 /** Settles the scope, and returns the branches that make up its result. `first` is the deciding branch. */
-function decide(step: Step, arms: readonly Arm[], ended: Ended[], first: Ended | undefined, fields: Partial<JournalEntry>): Ended[] {
+function decide(
+  step: Step,
+  arms: readonly Arm[],
+  ended: Ended[],
+  first: Ended | undefined,
+  fields: Partial<JournalEntry>,
+): Ended[] {
   const branches = arms.map(({ key }) => key);
   const latest = ended.reduce((time, { clock }) => Math.max(time, clock), step.branch.clock);
   if (first === undefined) {

@@ -180,10 +180,11 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     },
     ["every", "deadline"],
   ),
-  notify: signature({ agents, fact: { schema: Fact, code: "L3043", standard: { schema: StandardFact } } }, { name: optionalName }, [
-    "agents",
-    "fact",
-  ]),
+  notify: signature(
+    { agents, fact: { schema: Fact, code: "L3043", standard: { schema: StandardFact } } },
+    { name: optionalName },
+    ["agents", "fact"],
+  ),
   monitor: signature({ agent }, { name: optionalName }, ["agent"]),
   parallel: signature({ branches: {} }, { name: optionalName }, ["kind", "name"]),
   race: signature({ branches: {} }, { name: optionalName }, ["kind", "name"]),

@@ -131,7 +131,10 @@ async function simulateChild(
 ): Promise<Json> {
   if (parent.depth >= CHILD_LIMITS.depth || (shared.children += 1) > CHILD_LIMITS.count)
     return { error: failure("L4105").error };
-  const invalid = source === undefined ? undefined : check(source, name, shared.languageVersion).find(({ severity }) => severity === "error");
+  const invalid =
+    source === undefined
+      ? undefined
+      : check(source, name, shared.languageVersion).find(({ severity }) => severity === "error");
   if (invalid) return { error: { code: "L4000", kind: "bad-request", message: invalid.message } };
   const start = { input, seed: `${parent.seed}${key}`, startedAt, depth: parent.depth + 1 };
   const { result, elapsed } = await simulateChain(

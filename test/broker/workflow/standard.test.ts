@@ -75,7 +75,12 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
   expect(entries.find(({ kind }) => kind === "turn")?.external).toMatchObject(carried);
   await until("only the loser's agent has stopped", async () => {
     const { agents } = await agentsOf(space.session).list({ run: runId, ended: true });
-    return agents.filter(({ state }) => state === "stopped").map(({ persona }) => persona).join() === "reviewer";
+    return (
+      agents
+        .filter(({ state }) => state === "stopped")
+        .map(({ persona }) => persona)
+        .join() === "reviewer"
+    );
   });
   await space.runs.answer(runId, { step: "inspect" });
   expect(await space.runs.result(runId)).toMatchObject({

@@ -23,50 +23,169 @@ function hostFor(language: string, script: unknown = {}): TestHost {
 }
 
 type Row = [title: string, body: string, ordinary: unknown, standard: unknown, script?: unknown];
-const same = (title: string, body: string, result: unknown, script?: unknown): Row => [title, body, result, result, script];
+const same = (title: string, body: string, result: unknown, script?: unknown): Row => [
+  title,
+  body,
+  result,
+  result,
+  script,
+];
 
 const ROWS: Row[] = [
   ["race", `return race({ x: () => 1 });`, { winner: "x", index: "x", value: 1 }, { index: "x", value: 1 }],
   same("an array race", `return (await race([() => sleep("2s"), () => sleep("1s")])).index;`, 1),
   same("programHash", `return run().programHash.length;`, 71),
-  ["a second expiry", `return checkpoint("c", "?", { timeout: "1s", onExpiry: "escalate" });`, "L4007 runtime", { status: "expired", at: 2000 }, { c: SLOW }],
-  same("any record as a schema", `return (await checkpoint("c", "?", { schema: { type: "integer" } })).value;`, 5, { c: { result: 5 } }),
-  ["a shorthand schema", `return (await checkpoint("c", "?", { schema: { n: "number" } })).value;`, "L6001 runtime", 5, { c: { result: 5 } }],
-  ["no timeout", `return (await checkpoint("c", "?", { onExpiry: "proceed" })).at;`, 100 * 86_400_000, WEEK, { c: SLOW }],
-  same("a zero timeout", `return checkpoint("c", "?", { timeout: "0s", onExpiry: "proceed" });`, { status: "expired", at: 0 }),
+  [
+    "a second expiry",
+    `return checkpoint("c", "?", { timeout: "1s", onExpiry: "escalate" });`,
+    "L4007 runtime",
+    { status: "expired", at: 2000 },
+    { c: SLOW },
+  ],
+  same("any record as a schema", `return (await checkpoint("c", "?", { schema: { type: "integer" } })).value;`, 5, {
+    c: { result: 5 },
+  }),
+  [
+    "a shorthand schema",
+    `return (await checkpoint("c", "?", { schema: { n: "number" } })).value;`,
+    "L6001 runtime",
+    5,
+    { c: { result: 5 } },
+  ],
+  [
+    "no timeout",
+    `return (await checkpoint("c", "?", { onExpiry: "proceed" })).at;`,
+    100 * 86_400_000,
+    WEEK,
+    { c: SLOW },
+  ],
+  same("a zero timeout", `return checkpoint("c", "?", { timeout: "0s", onExpiry: "proceed" });`, {
+    status: "expired",
+    at: 0,
+  }),
   same("a zero deadline", `return work(a, "0s");`, "L4003 runtime"),
-  ["a false observation", `return waitUntil(() => false, { name: "w", every: "1s", deadline: "2s" });`, "L4023 runtime", false],
-  ["no deadline", `return waitUntil(() => 1, { name: "w", ...hide({ every: "1s" }) });`, "L3047 runtime", "L3046 runtime"],
-  ["a zero interval", `return waitUntil(() => 1, { name: "w", every: hide("0s"), deadline: "1s" });`, "L3046 runtime", "L3047 runtime"],
-  ["a long interval", `return waitUntil(() => 1, { name: "w", every: hide("2s"), deadline: "1s" });`, 1, "L3047 runtime"],
-  ["a function as an observation", `return waitUntil(() => hide, { name: "w", every: "1s", deadline: "1s" });`, "L3042 runtime", "L4024 runtime"],
-  ["an ask's deadline", `return ask(a, { name: "q", schema: { n: "number" }, attempts: 2, deadline: "3s" });`, { n: 1 }, "L4006 ask-deadline", { q: [{ result: null, after: "2s" }, { after: "2s" }] }],
+  [
+    "a false observation",
+    `return waitUntil(() => false, { name: "w", every: "1s", deadline: "2s" });`,
+    "L4023 runtime",
+    false,
+  ],
+  [
+    "no deadline",
+    `return waitUntil(() => 1, { name: "w", ...hide({ every: "1s" }) });`,
+    "L3047 runtime",
+    "L3046 runtime",
+  ],
+  [
+    "a zero interval",
+    `return waitUntil(() => 1, { name: "w", every: hide("0s"), deadline: "1s" });`,
+    "L3046 runtime",
+    "L3047 runtime",
+  ],
+  [
+    "a long interval",
+    `return waitUntil(() => 1, { name: "w", every: hide("2s"), deadline: "1s" });`,
+    1,
+    "L3047 runtime",
+  ],
+  [
+    "a function as an observation",
+    `return waitUntil(() => hide, { name: "w", every: "1s", deadline: "1s" });`,
+    "L3042 runtime",
+    "L4024 runtime",
+  ],
+  [
+    "an ask's deadline",
+    `return ask(a, { name: "q", schema: { n: "number" }, attempts: 2, deadline: "3s" });`,
+    { n: 1 },
+    "L4006 ask-deadline",
+    { q: [{ result: null, after: "2s" }, { after: "2s" }] },
+  ],
   same("a bad ask schema", `return ask(a, { name: "q", schema: { n: "integer" } });`, "L4022 runtime"),
-  ["a turn too many", `const b = await spawn("b", { permits: { turns: 1 } }); await work(b, "1h"); return work(b, "1h");`, "L4001 runtime", "L4001 permit-turns"],
-  ["a deadline beyond the permit", `const b = await spawn("b", { permits: { wallClock: "1m" } }); return (await work(b, "1h")).status;`, "done", "L4001 permit-wall-clock"],
+  [
+    "a turn too many",
+    `const b = await spawn("b", { permits: { turns: 1 } }); await work(b, "1h"); return work(b, "1h");`,
+    "L4001 runtime",
+    "L4001 permit-turns",
+  ],
+  [
+    "a deadline beyond the permit",
+    `const b = await spawn("b", { permits: { wallClock: "1m" } }); return (await work(b, "1h")).status;`,
+    "done",
+    "L4001 permit-wall-clock",
+  ],
   ["a shared worktree", `return (await spawn("b", { worktree: "w" })).worktree;`, "w", "L4008 runtime"],
-  ["concurrent spawns", `const go = () => spawn("b", { worktree: hide("v") }); return keys(await parallel({ x: go, y: go }));`, ["x", "y"], "L4008 runtime", { spawn: { after: "1s" } }],
+  [
+    "concurrent spawns",
+    `const go = () => spawn("b", { worktree: hide("v") }); return keys(await parallel({ x: go, y: go }));`,
+    ["x", "y"],
+    "L4008 runtime",
+    { spawn: { after: "1s" } },
+  ],
   same("a freed worktree", `await cotal.despawn(a); return (await spawn("b", { worktree: "w" })).worktree;`, "w"),
-  same("a loser's worktree", `await race({ x: async () => { await spawn("b", { worktree: "v" }); await sleep("1h"); }, y: () => sleep("1s") }); return (await spawn("c", { worktree: "v" })).worktree;`, "v"),
+  same(
+    "a loser's worktree",
+    `await race({ x: async () => { await spawn("b", { worktree: "v" }); await sleep("1h"); }, y: () => sleep("1s") }); return (await spawn("c", { worktree: "v" })).worktree;`,
+    "v",
+  ),
   same("a worktree with a path", `return (await spawn("b", { worktree: "feat/x.y" })).worktree;`, "feat/x.y"),
   ["replied", `return (await wait(hide(replied)(a))).text;`, "text", "L3101"],
   same("down", `await monitor(a); return (await wait(down(a))).reason;`, "lapsed"),
   ["free text in a notice", `return notify([a], hide({ decision: "Go on", outcome: "ok" }));`, null, "L3043 runtime"],
-  ["null in a notice", `return notify([a], hide({ decision: "go", outcome: "ok", detail: { n: null } }));`, null, "L3043 runtime"],
+  [
+    "null in a notice",
+    `return notify([a], hide({ decision: "go", outcome: "ok", detail: { n: null } }));`,
+    null,
+    "L3043 runtime",
+  ],
   same("no addressees", `return notify([], { decision: "go", outcome: "ok" });`, null),
   ["text as a key", `return fanOut(["x"], (item) => item, { name: "f" });`, ["x"], "L3021 runtime"],
   ["a numeric id", `return fanOut([{ id: 1 }], () => 1, { name: "f" });`, [1], "L3021 runtime"],
   ["an invalid id", `return fanOut([{ id: "a/b" }], () => 1, { name: "f" });`, [1], "L3025 runtime"],
-  same("long keys", `return fanOut([1, 2], () => sleep("1s"), { name: "f", key: (n) => "x".repeat(200) + n });`, [null, null]),
+  same("long keys", `return fanOut([1, 2], () => sleep("1s"), { name: "f", key: (n) => "x".repeat(200) + n });`, [
+    null,
+    null,
+  ]),
   ["no branch result", `return typeof (await parallel({ x: () => {} })).x;`, "object", "undefined"],
   ["a function as a branch result", `return parallel({ x: () => hide });`, "L3042 runtime", "L4000 scope-fault"],
-  ["a thrown record", `try { await parallel({ x: () => { throw { n: 1 }; } }); } catch (e) { e.n = 2; return e.n; }`, 2, "L2031 runtime"],
-  ["a thrown function", `return parallel({ x: () => { throw { code: "mine", kind: "k", hide }; } });`, "mine k", "L4000 scope-fault"],
-  ["a conclave's write", `const list = []; await conclave([a], () => hide(list).push(1), { name: "c" }); return list;`, [1], "L2032 runtime"],
-  ["a changed option record", `const options = { name: "s" }; await sleep("1s", options); options.name = "t"; return 1;`, 1, "L2031 runtime"],
-  ["an outer argument", `const list = []; await parallel({ x: () => cotal.call("e", "c", list, { name: "c" }) }); return list.push(1);`, 1, "L2031 runtime"],
+  [
+    "a thrown record",
+    `try { await parallel({ x: () => { throw { n: 1 }; } }); } catch (e) { e.n = 2; return e.n; }`,
+    2,
+    "L2031 runtime",
+  ],
+  [
+    "a thrown function",
+    `return parallel({ x: () => { throw { code: "mine", kind: "k", hide }; } });`,
+    "mine k",
+    "L4000 scope-fault",
+  ],
+  [
+    "a conclave's write",
+    `const list = []; await conclave([a], () => hide(list).push(1), { name: "c" }); return list;`,
+    [1],
+    "L2032 runtime",
+  ],
+  [
+    "a changed option record",
+    `const options = { name: "s" }; await sleep("1s", options); options.name = "t"; return 1;`,
+    1,
+    "L2031 runtime",
+  ],
+  [
+    "an outer argument",
+    `const list = []; await parallel({ x: () => cotal.call("e", "c", list, { name: "c" }) }); return list.push(1);`,
+    1,
+    "L2031 runtime",
+  ],
   ["an undefined option", `return (await work(a)).status;`, "done", "L3041 runtime"],
-  ["a failed step", `return work(a, "1h");`, "L4000 not-found", "L4000 handler-fault", { work: { error: { kind: "not-found", message: "gone" } } }],
+  [
+    "a failed step",
+    `return work(a, "1h");`,
+    "L4000 not-found",
+    "L4000 handler-fault",
+    { work: { error: { kind: "not-found", message: "gone" } } },
+  ],
   same("a computed cwd", `return spawn("b", hide({ cwd: "/srv" }));`, "L3101"),
   same("a computed inline persona", `return spawn(hide({ name: "b", prompt: "Help." }));`, "L3101"),
   same("once", `return once(() => ask(a, { name: "q", schema: { n: "number" } }), { name: "o" });`, { n: 1 }),
@@ -74,7 +193,10 @@ const ROWS: Row[] = [
 ];
 
 test.each(ROWS)("%s", async (title, body, ordinary, standard, script) => {
-  for (const [language, expected] of [["1", ordinary], ["2", standard]] as const) {
+  for (const [language, expected] of [
+    ["1", ordinary],
+    ["2", standard],
+  ] as const) {
     const program = compile(programOf(body), "x.js", language);
     // The run also stops once at each append. An interrupted `once` has its own tests.
     for (let stop = title === "once" ? Infinity : 0, stopped = true; stopped; stop += 1) {
@@ -101,7 +223,10 @@ test.each([
   expect(await evaluate(programOf(body), {}, { revision: 0 })).toEqual(expected);
 });
 
-test.each([["1", 1000], ["2", 2000]])("in language %s, now() after a race is %i", async (language, expected) => {
+test.each([
+  ["1", 1000],
+  ["2", 2000],
+])("in language %s, now() after a race is %i", async (language, expected) => {
   const host = hostFor(language);
   host.intercept = () => {
     host.time = 9000;
@@ -111,7 +236,10 @@ test.each([["1", 1000], ["2", 2000]])("in language %s, now() after a race is %i"
   expect([outcomeOf(await host.finish(source)), outcomeOf(await host.finish(source))]).toEqual([expected, expected]);
 });
 
-test.each([["1", "L3041 runtime"], ["2", "L4000 handler-fault"]])("in language %s, a result that is not JSON is %s", async (language, expected) => {
+test.each([
+  ["1", "L3041 runtime"],
+  ["2", "L4000 handler-fault"],
+])("in language %s, a result that is not JSON is %s", async (language, expected) => {
   const host = hostFor(language);
   host.intercept = ({ kind }) => (kind === "turn" ? Promise.resolve({ status: "ok", result: NaN }) : undefined);
   expect(outcomeOf(await host.finish(programOf(`return work(a, "1h");`)))).toBe(expected);
@@ -153,27 +281,35 @@ test.each([
   [{ result: { n: 7 }, after: "1s" }, { n: 7 }],
   [{ result: null }, null],
   [SLOW, "L4027 outcome-unknown"],
-])("an interrupted ask inside once takes the answer %j, whichever append the run stops at", async (person, expected) => {
-  for (let extra = 0, stopped = true; stopped; extra += 1) {
-    const host = await interrupted(person);
-    host.capacity = host.journal.length + extra;
-    stopped = outcomeOf(await host.finish(ONCE)) === "L5010";
-    host.capacity = Infinity;
-    expect([extra, outcomeOf(await host.finish(ONCE))]).toEqual([extra, expected]);
-    const asks = host.performed.filter(({ kind }) => kind === "ask");
-    expect(asks).toHaveLength(1);
-    const hold = hash("sha256", JSON.stringify([asks[0]?.requestId, "hold"]), "base64url");
-    const questions = host.performed.filter(({ kind }) => kind === "checkpoint");
-    expect(new Set(questions.map(({ requestId }) => requestId))).toEqual(new Set([hold]));
-    expect(host.journal.findLast(({ kind }) => kind === "ask")).toMatchObject({ hold, state: "settled" });
-    expect(host.cancelled).toContain(ASK_KEY);
-  }
-});
+])(
+  "an interrupted ask inside once takes the answer %j, whichever append the run stops at",
+  async (person, expected) => {
+    for (let extra = 0, stopped = true; stopped; extra += 1) {
+      const host = await interrupted(person);
+      host.capacity = host.journal.length + extra;
+      stopped = outcomeOf(await host.finish(ONCE)) === "L5010";
+      host.capacity = Infinity;
+      expect([extra, outcomeOf(await host.finish(ONCE))]).toEqual([extra, expected]);
+      const asks = host.performed.filter(({ kind }) => kind === "ask");
+      expect(asks).toHaveLength(1);
+      const hold = hash("sha256", JSON.stringify([asks[0]?.requestId, "hold"]), "base64url");
+      const questions = host.performed.filter(({ kind }) => kind === "checkpoint");
+      expect(new Set(questions.map(({ requestId }) => requestId))).toEqual(new Set([hold]));
+      expect(host.journal.findLast(({ kind }) => kind === "ask")).toMatchObject({ hold, state: "settled" });
+      expect(host.cancelled).toContain(ASK_KEY);
+    }
+  },
+);
 
 test("once sends no attempt twice, whichever append the run stops at", async () => {
   const outputs = new Set<unknown>();
   for (let stop = 0, stopped = true; stopped; stop += 1) {
-    const host = hostFor("1", { ask: [{ result: null, after: "1s" }, { result: { n: 2 }, after: "1s" }] });
+    const host = hostFor("1", {
+      ask: [
+        { result: null, after: "1s" },
+        { result: { n: 2 }, after: "1s" },
+      ],
+    });
     host.capacity = stop;
     stopped = outcomeOf(await host.finish(ONCE)) === "L5010";
     host.capacity = Infinity;
