@@ -43,10 +43,6 @@ const DIFFERENCES = new Map(
     checkpoint: ([, , options]) =>
       literalValue(optionOf(options, "onExpiry")) === "escalate" &&
       'returns the status "expired" if the escalation expires too, instead of throwing L4007',
-    ask: ([, options]) =>
-      optionOf(options, "deadline") !== undefined &&
-      Number(literalValue(optionOf(options, "attempts"))) > 1 &&
-      "has one deadline for all attempts",
     spawn: ([, options]) =>
       literalValue(optionOf(options, "events")) === false
         ? "turns off the agent's events for `events: false`, which has no effect here"

@@ -121,7 +121,7 @@ test.each([
   [[], ["L3047"], "await waitUntil(() => null, { name: 'w', every: '2s', deadline: '1s' });"],
   [["L2104?"], [], "await waitUntil(() => a.ready, { name: 'w', every: '1s', deadline: '1m' });"],
   [["L2104?"], [], "await checkpoint('c', 'p', { onExpiry: 'escalate' });"],
-  [["L2104?"], [], "await ask(a, { name: 'q', schema: {}, attempts: 2, deadline: '1h' });"],
+  [[], [], "await ask(a, { name: 'q', schema: {}, attempts: 2, deadline: '1h' });"],
   [["L2104?"], [], "await spawn('p', { permits: { wallClock: '1h' } });"],
   [["L2104?"], [], "await race({ x: () => spawn('p'), y: log });"],
   [["L2104?"], [], "json.stringify({ y: a, x: a });"],

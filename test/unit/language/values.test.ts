@@ -31,7 +31,7 @@ test.each<[string, unknown]>([
   ["[json.parse('[1]'), json.stringify({ b: 1, a: [] }), duration('1.5m')]", [[1], '{"b":1,"a":[]}', 90_000]],
   [
     "[randomInt(1), randomInt(4, 5), pick(['x']), run(), channel('#a.b')]",
-    [0, 4, "x", { id: "run", startedAt: 0 }, { channel: "a.b" }],
+    [0, 4, "x", { id: "run", startedAt: 0, programHash: expect.stringMatching(/^sha256:/) }, { channel: "a.b" }],
   ],
   [
     "sort([{}, [1], 'a', 'B', NaN, 10, 2, true, false, null, undefined]).map((x) => typeof x === 'object' ? x : `${x}`)",
