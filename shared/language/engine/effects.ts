@@ -124,7 +124,8 @@ async function spawnAlone(step: Step, worktree: string): Promise<Value> {
   const isNew = !wasDispatched(step);
   // After a resume, a spawn that was in progress comes first.
   if (isNew) await Promise.resolve();
-  const refusal = isNew && !step.branch.cancelled ? checkWorktreeIsFree(step, worktree) : undefined;
+  if (isNew && step.branch.cancelled) return performAndRecord(step);
+  const refusal = isNew ? checkWorktreeIsFree(step, worktree) : undefined;
   if (refusal) return record(step, refusal);
   spawningIn.add(worktree);
   return performAndRecord(step).finally(() => spawningIn.delete(worktree));
