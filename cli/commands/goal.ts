@@ -128,7 +128,7 @@ async function follow(out: Output, goal: Goal): Promise<Exit> {
     out.note(oneLine(typeof data === "string" ? data : JSON.stringify(data)));
   }
   const status = await goal.outcome();
-  const hasSucceeded = status.state === "succeeded";
+  const hasSucceeded = status.state === "succeeded" && status.error === undefined;
   out.item(itemOf(status), ...(hasSucceeded ? [jsonText(status.data)] : []));
   if (!hasSucceeded) out.error(goalFailure(status));
   return hasSucceeded ? Exit.Done : Exit.Refused;

@@ -1,4 +1,4 @@
-/** `cotal limits`: shows or sets how much history a space retains (§8). */
+/** `cotal limits`: shows or sets how much history (§8) and work a space retains, and its quotas. */
 import { Argument, type Command } from "commander";
 import type { z } from "zod";
 import { ProvisionerCommand } from "../../shared/grants/commands.ts";
@@ -11,39 +11,99 @@ import {
 } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { UsageError, argument, wholeNumber } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
-import { withClient } from "../connection/operator.ts";
+import { type CommandClient, withClient } from "../connection/operator.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { oneLine, plural, table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
+import { isCode } from "../../shared/broker/errors.ts";
+import {
+  RETENTION_CLUSTER,
+  RetentionCommand,
+  WorkLimits,
+  type WorkLimitsChange,
+} from "../../shared/protocol/api/retention-contract.ts";
+import { ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
 
+const WORK_STORES = ["work", "agents"];
+
 export function registerLimits(program: Command): void {
-  const limits = program.command("limits").description("Show or set how much history the space retains.");
-  handle(limits.command("show").description("Show the history limits."), showLimits);
+  const limits = program
+    .command("limits")
+    .description("Show or set how much history and work the space retains, and its quotas.");
+  handle(limits.command("show").description("Show the limits."), showLimits);
   const set = limits
     .command("set")
-    .description("Set a history limit. Lowering one deletes messages immediately; preview that with --dry-run.")
-    .addHelpText("after", examples("limits set chat --age 30d --dry-run", "limits set dm --count 500 --age none"))
-    .addArgument(
-      new Argument("<store>", "channel history, direct messages, or members' copies of channel messages").choices(
-        LimitStore.options,
+    .description("Set a limit. Lowering a history limit deletes messages immediately; preview that with --dry-run.")
+    .addHelpText(
+      "after",
+      examples(
+        "limits set chat --age 30d --dry-run",
+        "limits set dm --count 500 --age none",
+        "limits set work --age 30d",
+        "limits set agents --count 20",
       ),
     )
-    .option("--age <time>", "maximum message age, such as 30d, or none")
-    .option("--count <n>", "maximum messages per subject, or none")
+    .addArgument(
+      new Argument(
+        "<store>",
+        "channel history, direct messages, members' copies of channel messages, finished work, or agents",
+      ).choices([...LimitStore.options, ...WORK_STORES]),
+    )
+    .option("--age <time>", "maximum age of a message or of finished work, such as 30d, or none")
+    .option("--count <n>", "maximum messages per subject, or stored work or agents per owner, or none")
     .option("--dry-run", "show what would be deleted without changing anything");
   handle<SetOptions>(set, setLimit);
 }
 
 async function showLimits({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
-  const answer = await withClient(target, await adminCredentials(target, options, out), (client) =>
-    client.ask(ProvisionerCommand.LimitsShow, {}, LimitsAnswer),
-  );
-  printLimits(out, answer);
+  await withClient(target, await adminCredentials(target, options, out), async (client) => {
+    const history = await client.ask(ProvisionerCommand.LimitsShow, {}, LimitsAnswer);
+    const work = await changeWorkLimits(client, {}).catch((error: unknown) => {
+      // An operator's credential from an earlier version lacks this permission.
+      if (!isCode(error, ErrorCode.PermissionDenied)) throw error;
+      out.note(
+        "This credential cannot show the limits on work and agents. Use the one in the space's state directory.",
+      );
+    });
+    out.item(
+      { kind: "limits", ...history, ...(work && { work }) },
+      ...historyLines(history),
+      ...(work ? ["", ...workLines(work)] : []),
+    );
+  });
 }
+
+function changeWorkLimits(client: CommandClient, change: WorkLimitsChange): Promise<WorkLimits> {
+  addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
+  return client.askBuiltin(EndpointName.Provisioner, RetentionCommand.Limits, change, WorkLimits);
+}
+
+type Change = { readonly maxAgeSeconds?: number | null; readonly maxPerSubject?: number | null };
+
+function workChange(store: string, { maxAgeSeconds, maxPerSubject: count }: Change, dryRun = false): WorkLimitsChange {
+  if (dryRun) throw new UsageError(`--dry-run is not available for ${store}`, { next: "omit it" });
+  if (store === "work") {
+    return {
+      ...(maxAgeSeconds !== undefined && { retentionSeconds: maxAgeSeconds }),
+      ...(count !== undefined && { workPerOwner: count }),
+    };
+  }
+  if (maxAgeSeconds === undefined) return { agentsPerOwner: count ?? null };
+  throw new UsageError("agents have no age limit", { next: "the age of work also applies to retired agents" });
+}
+
+const workLines = ({ retentionSeconds, workPerOwner, agentsPerOwner }: WorkLimits): string[] =>
+  table([
+    ["limit", "age", "count per owner"],
+    row("work", { maxAgeSeconds: retentionSeconds, maxPerSubject: workPerOwner }),
+    ["agents", "-", String(agentsPerOwner ?? "none")],
+  ]);
 
 async function setLimit({ options, out, target: getTarget }: Invocation<SetOptions>, store = ""): Promise<void> {
   const { age, count } = options;
@@ -52,15 +112,20 @@ async function setLimit({ options, out, target: getTarget }: Invocation<SetOptio
       next: "add --age TIME, --count N, or both; the value none removes a limit",
     });
   }
-  const args = {
-    store: LimitStore.parse(store),
+  const limit = {
     ...(age === undefined ? {} : { maxAgeSeconds: age === "none" ? null : argument(() => replayWindowMs(age)) / 1000 }),
     ...(count === undefined
       ? {}
       : { maxPerSubject: count === "none" ? null : wholeNumber("--count", 1, 1_000_000_000)(count) }),
   };
+  const change = WORK_STORES.includes(store) ? workChange(store, limit, options.dryRun) : undefined;
   const target = getTarget();
   return withClient(target, await adminCredentials(target, options, out), async (client) => {
+    if (change !== undefined) {
+      const work = await changeWorkLimits(client, change);
+      return out.item({ kind: "work-limits", work }, ...workLines(work));
+    }
+    const args = { store: LimitStore.parse(store), ...limit };
     if (options.dryRun !== true)
       return printLimits(out, await client.ask(ProvisionerCommand.LimitsSet, args, LimitsAnswer));
     printPreview(out, await client.ask(ProvisionerCommand.LimitsPreview, args, LimitsPreviewAnswer));
@@ -87,12 +152,12 @@ const describeLimit = (limit: HistoryLimit): string => {
   return `age ${age}, count ${count}`;
 };
 
-function printLimits(out: Output, { chat, dm, delivery }: z.infer<typeof LimitsAnswer>): void {
-  out.item(
-    { kind: "limits", chat, dm, delivery },
-    ...table([["history", "age", "count per subject"], row("chat", chat), row("dm", dm), row("delivery", delivery)]),
-  );
+function printLimits(out: Output, history: z.infer<typeof LimitsAnswer>): void {
+  out.item({ kind: "limits", ...history }, ...historyLines(history));
 }
+
+const historyLines = ({ chat, dm, delivery }: z.infer<typeof LimitsAnswer>): string[] =>
+  table([["history", "age", "count per subject"], row("chat", chat), row("dm", dm), row("delivery", delivery)]);
 
 function row(name: string, { maxAgeSeconds, maxPerSubject }: HistoryLimit): string[] {
   return [

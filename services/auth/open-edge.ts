@@ -12,6 +12,7 @@ import type { Chat } from "./plane/chat/chat.ts";
 import { delegatedLogin } from "./delegation/admission.ts";
 import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
+import { watchFullStore } from "./edge/full-store.ts";
 
 export type EdgeSettings = FaceSettings & {
   /** Maximum concurrent callout requests. */
@@ -54,12 +55,14 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
   const { file } = keys;
   const scope = { issuer: file.issuer, audience: bearerAudience(space) };
   const limits = createConnectLimits(source.limits, () => performance.now());
+  const fullStore = watchFullStore(() => performance.now());
   const admission = {
     space,
     bearer: { ...scope, keys: keys.bearerKeys },
     front: { account: file.front, signer: keys.frontSigner },
     connection,
     limits,
+    fullStore,
     authority,
     ledger: source.ledger,
     sentinelSigner: keys.authSigner.publicKey,
@@ -76,7 +79,7 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
   });
   try {
     const isReady = (): boolean => source.isReady() && callout.isUp();
-    const faces = await openFaces({ ...source, scope, limits, isReady });
+    const faces = await openFaces({ ...source, scope, limits, fullStore, isReady });
     return {
       faces: faces.urls,
       ended: served.ended,

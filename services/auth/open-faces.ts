@@ -42,6 +42,7 @@ import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
 import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
 import { publishedKeys } from "../../shared/trust/bearer.ts";
 import { type RegistrationRouteOptions, registrationRoutes } from "./managers/routes.ts";
+import type { FullStore } from "./edge/full-store.ts";
 
 export type FaceSettings = {
   readonly idp:
@@ -85,6 +86,7 @@ export type FaceSource = FaceSettings & {
   /** Without it, managers cannot register. */
   readonly plane?: Pick<RegistrationRouteOptions, "call" | "ledger">;
   readonly limits: ConnectLimits;
+  readonly fullStore?: FullStore;
   /** The `iss` and `aud` of this space's bearer tokens. */
   readonly scope: { readonly issuer: string; readonly audience: string };
   readonly isReady: () => boolean;
@@ -183,6 +185,7 @@ function routesOf(source: Source, face: Face, idp: IdentityProvider): readonly F
     ...(dmReader === undefined ? {} : { dmReader }),
     authority,
     limits,
+    fullStore: source.fullStore,
     bearer: { ...scope, signer: keys.bearer },
     sentinel,
     ...(clientServers === undefined ? {} : { servers: clientServers }),

@@ -15,7 +15,7 @@ import { createIdentity } from "../../shared/service/identity.ts";
 import { summarise } from "../../shared/service/join.ts";
 import { issuedRecorder, localLedger, taskConnector } from "../../shared/service/ledger.ts";
 import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
 import { applyUpgrades } from "../../shared/service/upgrade.ts";
 import { bearerAudience } from "../../shared/trust/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
@@ -43,6 +43,8 @@ import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 import { startAuthorities } from "./managers/commands.ts";
 import type { AuthoritySample } from "./telemetry/authorities.ts";
 import { serviceAuthorityHandlers } from "./managed/services.ts";
+import { readWorkLimits } from "../../shared/service/retention.ts";
+import { startPruning } from "./managed/prune.ts";
 
 export type OpenSpaceOptions = HoldOptions & {
   readonly roles: { readonly edge: boolean; readonly plane: boolean };
@@ -116,11 +118,21 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const authority = createAuthority(planeDeps, brokerLedgerStore(reader.nc, writer, space).read);
   const chatDeps = createChatDeps(source, planeDeps, options.chat.slotsPerOwner);
   if (roles.plane) {
-    const managed = managedCommands(planeDeps, createRunDeps(source, planeDeps, keys), options.onResume);
+    const managed = managedCommands(
+      planeDeps,
+      createRunDeps(source, planeDeps, keys),
+      options.onResume,
+      async () => (await readWorkLimits(store.nc, space)).agentsPerOwner,
+    );
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
       ...startAuthorities(scope, { ...planeDeps, authority }, keys, options.onAuthorities),
+      ...startPruning(
+        { ...planeDeps, store: store.nc },
+        (cause) => options.onResume({ kind: "failed", cause }),
+        stopSignal(scope),
+      ),
       ...serviceAuthorityHandlers(planeDeps, keys),
       ...startDelegation(scope, {
         ...planeDeps,

@@ -152,13 +152,15 @@ async function ledgerPage(
     via: "leader",
     ...(cursor === undefined ? {} : { cursor }),
   });
-  const rows = page.rows.map(({ key, seq, timeMs, data, kind }) => ({
-    key,
-    seq,
-    timeMs,
-    // Here a marker is a KV tombstone.
-    value: kind === "marker" ? undefined : parseJson(data),
-  }));
+  const rows = page.rows
+    .filter(({ pruned }) => pruned !== true)
+    .map(({ key, seq, timeMs, data, kind }) => ({
+      key,
+      seq,
+      timeMs,
+      // Here a marker is a KV tombstone.
+      value: kind === "marker" ? undefined : parseJson(data),
+    }));
   return { rows, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
 }
 

@@ -4,6 +4,7 @@ import type { WorktreeRef } from "../../shared/protocol/api/workspace-contract.t
 import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { isUnreachable } from "../../shared/service/wait.ts";
 import type { Failure } from "./runner/control/protocol.ts";
+import { isOverQuota } from "../../shared/service/retention.ts";
 
 /** The error with which a spawn, turn or ask ends. Its detail makes `isTransient` false, whatever its code. */
 export function agentError(
@@ -43,4 +44,5 @@ export const shuttingDownError = (): CotalError =>
 export const isTransient = (thrown: unknown): boolean =>
   thrown instanceof CotalError &&
   (isUnreachable(thrown) || thrown.code === ErrorCode.ResourceExhausted) &&
+  !isOverQuota(thrown) &&
   !thrown.details.some(({ kind }) => kind === AGENT_FAILURE);

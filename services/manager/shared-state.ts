@@ -2,7 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { z } from "zod";
-import { readResult } from "../../shared/broker/journal/facts.ts";
+import { readGoalDecision, readResult } from "../../shared/broker/journal/facts.ts";
 import { changeJson, readJson, unreadableRowError } from "../../shared/broker/storage/json-rows.ts";
 import { allRows } from "../../shared/broker/storage/rows.ts";
 import { createWriter } from "../../shared/broker/storage/write.ts";
@@ -96,8 +96,12 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
     placement: (goal) => row(LaunchRow, launchKey(goal)),
-    hasResult: async ({ caller: { principal, uid }, goalId }) =>
-      (await readResult({ store, space }, { endpoint: EndpointName.Manager, ...principal, uid, goalId })) !== undefined,
+    hasResult: async ({ caller: { principal, uid }, goalId }) => {
+      const goal = { endpoint: EndpointName.Manager, ...principal, uid, goalId };
+      if ((await readResult({ store, space }, goal)) !== undefined) return true;
+      // Pruning removes a result together with its acceptance.
+      return (await readGoalDecision({ store, space }, goal))?.decision !== "accepted";
+    },
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: () => readManagers(store, records),
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,

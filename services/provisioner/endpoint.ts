@@ -14,7 +14,7 @@ import {
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { awaitStopReport, serveBuiltin } from "../../shared/service/endpoint.ts";
 import type { ServiceInstance } from "../../shared/service/join.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
 import { provisionerHandlers } from "./commands/handlers.ts";
 import type { SpaceContext } from "./context.ts";
 import { type RecordWriterHooks, startRecordWriter } from "./record-writer.ts";
@@ -29,10 +29,18 @@ import { handleCheckHandlers } from "./commands/handle-check.ts";
 import type { Journal } from "./journal/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
 import { transferBucketHandlers } from "./commands/transfer-bucket.ts";
+import { RetentionCommand } from "../../shared/protocol/api/retention-contract.ts";
+import { startRetention } from "./retention/service.ts";
 
-const DAEMON_COMMANDS: readonly string[] = [ProvisionerCommand.DaemonEnter, ProvisionerCommand.DaemonCredential];
+const DAEMON_COMMANDS: readonly string[] = [
+  ProvisionerCommand.DaemonEnter,
+  ProvisionerCommand.DaemonCredential,
+  RetentionCommand.PruneRuns,
+  RetentionCommand.ReleaseReserve,
+];
 
-const isOperatorCommand = (command: string): boolean => PROVISIONER_ADMIN_COMMANDS.some((name) => name === command);
+const isOperatorCommand = (command: string): boolean =>
+  command === RetentionCommand.Limits || PROVISIONER_ADMIN_COMMANDS.some((name) => name === command);
 const isStateCommand = (command: string): boolean => Object.values<string>(StateCommand).includes(command);
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
@@ -70,6 +78,7 @@ export async function serveProvisioner(
       ...traitHandlers(context, instance.stateStore.nc),
       ...poolHandlers(instance.journal),
       ...transferBucketHandlers(context),
+      ...startRetention(context, instance.journal, instance.stateStore.nc, stopSignal(scope)),
       ...anchorHandlers(context, instance.stateStore.nc),
       ...startStateWriter(scope, context, instance.stateStore.nc, hooks.timers),
     },

@@ -33,6 +33,7 @@ import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { serveJournal } from "./journal/journal.ts";
 import type { JournalHooks } from "./journal/telemetry.ts";
+import { prepareReserve, withReserve } from "./retention/reserve.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   /** Reports repairs of consumer positions after the broker lost messages. */
@@ -70,8 +71,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const { incarnation } = await leaseInstance(scope, store, me, await identity.begin(access.ledger));
   const connectForTask = taskConnector(scope, identity, access.ledger);
   const upgrades = drift.filter((difference) => isUpgrade(space, difference));
-  // If users sign in, the auth service applied the stream upgrades before it answered `identity.begin`.
-  if (upgrades.length > 0 && auth !== "user") await applyUpgrades(scope, connectForTask, upgrades);
+  // If users sign in, the auth service has already upgraded the ledger's streams. Repeating that changes nothing.
+  if (upgrades.length > 0) await applyUpgrades(scope, connectForTask, upgrades);
   logDrift(scope, upgrades.length > 0 ? await verifyStreams(store.nc, spaceStreams(space, { replicas })) : drift);
   await access.recordIssued();
   scope.onRenew(access.recordIssued);
@@ -85,7 +86,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const operatorFront = await connect("desk", await credential("provisioner-desk", identity.front, incarnation));
   const context: SpaceContext = {
     ...base,
-    purger: () => connectForTask("purger", "history-purger", {}),
+    purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     authority: access.authority && { ...access.authority, cleaner },
     serving: {
@@ -149,10 +150,12 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
 async function setUp({ nc }: Connection, options: SetupOptions) {
   const { space, replicas } = options;
   const streams = await setUpStreams(nc, space, replicas);
-  // Upgrade only the stream of copies (`dlv`) here. The ledger's streams are upgraded later, with a separate
-  // credential.
-  const upgrades = streams.drift.filter((step) => step.stream === spaceNames(space).dlv && isUpgrade(space, step));
+  // With authentication, only the stream of copies (`dlv`) is upgraded here. The others need a separate credential.
+  const upgrades = streams.drift.filter(
+    (step) => (options.auth === "open" || step.stream === spaceNames(space).dlv) && isUpgrade(space, step),
+  );
   await upgradeStreams(nc, space, upgrades);
+  await prepareReserve({ store: nc, space });
   const writer = createWriter({ nc });
   const base = {
     space,

@@ -32,7 +32,7 @@ export const workflowConfig = defineServiceConfig("workflow", DEFAULT_LIMITS, {
     env: "COTAL_WORKFLOW_RETENTION_DAYS",
     schema: wholeNumber(0, 36_500),
     default: 0,
-    doc: "Days after which a finished run is deleted. 0 keeps it until `cotal run prune`.",
+    doc: "Days after which a finished run is deleted. With 0, the retention from `cotal limits set work` applies, if there is one.",
     example: "30",
   }),
 });

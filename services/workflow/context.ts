@@ -10,6 +10,7 @@ import type { RunTable } from "./store/run-table.ts";
 import type { Store } from "./store/store.ts";
 import type { Watcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
+import type { RunQuota } from "./store/run-quota.ts";
 
 export type HostSettings = {
   /** Maximum runs that this host has in memory at once. Further runs are queued. */
@@ -18,7 +19,7 @@ export type HostSettings = {
   readonly maxRuns: number;
   /** How long a run may wait before it is unloaded from memory. */
   readonly unloadMs: number;
-  /** 0 keeps finished runs. */
+  /** Overrides the space's retention for runs, unless it is 0. */
   readonly retentionDays: number;
   /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
   readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
@@ -40,6 +41,8 @@ export type HostContext = {
   readonly watcher: Watcher;
   readonly telemetry: Telemetry;
   readonly identities: RunIdentities;
+  readonly withinQuota: RunQuota;
+  readonly callProvisioner: (command: string, args: object) => Promise<unknown>;
   readonly checkpoints: Checkpoints;
   /** Validates and compiles a program, using a cache. */
   readonly compile: (source: string, name: string, language: string) => Program;

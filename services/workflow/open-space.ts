@@ -25,11 +25,15 @@ import { createRunTable } from "./store/run-table.ts";
 import { type Store, openStore } from "./store/store.ts";
 import { createWatcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
+import { type Sweeper, readWorkLimits, sweepUntilStopped } from "../../shared/service/retention.ts";
+import { createRunQuota } from "./store/run-quota.ts";
+import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
+import { RETENTION_CLUSTER } from "../../shared/protocol/api/retention-contract.ts";
 
 const endpoint = EndpointName.Workflow;
 const CHECK_INTERVAL_MS = pollInterval(10_000);
-const PRUNE_INTERVAL_MS = pollInterval(3_600_000);
-const DAY_MS = 86_400_000;
+const PRUNE_DEADLINE_MS = 60_000;
+const DAY_SECONDS = 86_400;
 /** Lets changes accumulate, so that a background task handles many in one pass. */
 const BATCH_MS = 20;
 const RETRY_MS = 1000;
@@ -50,16 +54,12 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
   repeat(host, "read the state of runs", async () => ({ watches: [await host.table.catchUp()] }));
   repeat(host, "fire schedules", createTicker(host));
   repeat(host, "check unfinished runs", async () => {
-    telemetry.counted(countRuns(host.table.all()), scheduler.counts());
+    telemetry.counted(countRuns(host.table.open()), scheduler.counts());
+    await host.table.recheck();
     await endRevokedRuns(host);
     return { at: host.now() + CHECK_INTERVAL_MS };
   });
-  if (settings.retentionDays > 0) {
-    repeat(host, "prune finished runs", async () => {
-      const { remaining } = await pruneRuns(host, settings.retentionDays * DAY_MS);
-      return { at: host.now() + (remaining > 0 ? 0 : PRUNE_INTERVAL_MS) };
-    });
-  }
+  void pruneOldRuns(host);
 
   // `run-show` can wait for a result, so it has its own concurrency limit and cannot block a cancel.
   const lane = (command: string): string => (command === "run-show" ? "wait" : "");
@@ -79,9 +79,11 @@ async function createHost(
   scope.onStop(() => stopping.abort());
   const store = openStore(nc, scope.space);
   const now = await brokerClock(scope, store);
+  addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
   const call = daemonCalls(front, scope.space, me);
   const checkpoints = createCheckpoints({ call, endpoint, ...incarnation });
   scope.onClose(checkpoints.close);
+  const table = createRunTable(store);
   return {
     id: `${incarnation.instanceId}-${incarnation.epoch}`,
     me,
@@ -90,7 +92,10 @@ async function createHost(
     stopping: stopping.signal,
     now,
     store,
-    table: createRunTable(store),
+    table,
+    withinQuota: createRunQuota(store, table),
+    callProvisioner: (command, args) =>
+      call(EndpointName.Provisioner, command, args, { deadlineMs: PRUNE_DEADLINE_MS }),
     watcher: createWatcher(nc, now),
     telemetry,
     identities: runIdentities(call),
@@ -128,6 +133,19 @@ async function reopenAfterRollback(scope: SpaceScope, { store, table, stopping }
   }
 }
 
+function pruneOldRuns(host: HostContext): Promise<void> {
+  const { settings, store, telemetry, stopping } = host;
+  const sweeper: Sweeper = {
+    retentionSeconds: async () =>
+      settings.retentionDays * DAY_SECONDS || (await readWorkLimits(store.nc, store.space)).retentionSeconds,
+    sweep: async (retentionMs) => {
+      while ((await pruneRuns(host, retentionMs)).remaining > 0) stopping.throwIfAborted();
+    },
+    onFault: (error) => telemetry.fault("prune finished runs", error),
+  };
+  return sweepUntilStopped(sweeper, stopping);
+}
+
 /** Repeats `task` until the space closes. Its result says when to run it again: at a time, or on a watched message. */
 function repeat({ stopping, watcher, telemetry }: HostContext, action: string, task: () => Promise<Wake>): void {
   const loop = async (): Promise<void> => {
@@ -147,8 +165,7 @@ function repeat({ stopping, watcher, telemetry }: HostContext, action: string, t
 
 function countRuns(rows: readonly RunRow[]): Record<string, number> {
   const counts = { running: 0, waiting: 0, paused: 0, retrying: 0 };
-  for (const { cleanedUp, paused, retry, wake } of rows) {
-    if (cleanedUp === true) continue;
+  for (const { paused, retry, wake } of rows) {
     if (paused !== undefined) counts.paused += 1;
     else if (retry !== undefined) counts.retrying += 1;
     else counts[wake === undefined ? "running" : "waiting"] += 1;

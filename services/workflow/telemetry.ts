@@ -13,6 +13,7 @@ export type Telemetry = {
   readonly started: (runId: string) => void;
   readonly ended: (row: RunRow, end: RunEnd) => void;
   readonly tookOver: (runId: string) => void;
+  readonly pruned: (runs: number) => void;
   readonly stepEnded: (result: string) => void;
   /** `action` completes the sentence "Could not …". */
   readonly fault: (action: string, error: unknown, runId?: string) => void;
@@ -33,6 +34,11 @@ export function workflowTelemetry({
     name: `${metrics.prefix}runs_ended_total`,
     help: "Runs that completed, failed or were cancelled.",
     labels: ["space", "result"],
+  });
+  const pruned = metrics.counter({
+    name: `${metrics.prefix}runs_pruned_total`,
+    help: "Finished runs that were deleted.",
+    labels: ["space"],
   });
   const steps = metrics.counter({
     name: `${metrics.prefix}steps_total`,
@@ -75,6 +81,7 @@ export function workflowTelemetry({
       takeovers.inc({ space });
       log.info("Took over a run from a host that stopped answering", { space, runId });
     },
+    pruned: (runs) => pruned.inc({ space }, runs),
     stepEnded: (result) => steps.inc({ space, result }),
     fault: (action, err, runId) => {
       faults.inc({ space, code: toCotalError(err).code });

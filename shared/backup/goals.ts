@@ -15,6 +15,7 @@ import {
   NOT_STARTED,
   createFact,
   parseEntry,
+  readDecision,
   readEffect,
   readResult,
   writeStatusRow,
@@ -42,6 +43,7 @@ import { inParallel } from "./parallel.ts";
 import { type Plan, successor } from "./plan.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../protocol/pool/subjects.ts";
 import { WorkFact } from "../protocol/pool/records.ts";
+import { isPruned } from "../broker/storage/stored-headers.ts";
 
 export const GOALS = "goals.jsonl";
 
@@ -69,10 +71,13 @@ export async function* goalLines(store: NatsConnection, space: string): AsyncGen
   const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(store, factStream));
   for await (const entry of storedMessages(store, factStream, Math.max(1, firstSeq), lastSeq)) {
     const ref = parseDecisionSubject(entry.subject);
-    if (ref === undefined) continue;
-    const decision = parseEntry(DecisionFact, entry);
-    const end = await retryWhileLeaderless(() => readEnd({ store, space }, ref, decision));
-    yield { subject: entry.subject, decision, ...end };
+    if (ref === undefined || isPruned(entry.headers)) continue;
+    const found = parseEntry(DecisionFact, entry);
+    const end = await retryWhileLeaderless(() => readEnd({ store, space }, ref, found));
+    // Work without an end is unfinished, unless it has been pruned since its acceptance was read.
+    const isOpen = found.decision === "accepted" && (end.result ?? end.effect ?? end.work) === undefined;
+    const decision = isOpen ? await retryWhileLeaderless(() => readDecision({ store, space }, ref)) : found;
+    if (decision !== undefined) yield { subject: entry.subject, decision, ...end };
   }
 }
 
@@ -107,6 +112,9 @@ async function restoreGoal(
   const ref = { ...saved, uid: successor(plan, `${dotForm(saved)}.${saved.uid}`)?.uid ?? saved.uid };
   const caller = factCaller(ref);
   if (decision.decision === "rejected") {
+    const goalId = decision.pruned?.goalId;
+    if (goalId !== undefined)
+      await createFact(facts, bindSubject(space, { ...ref, goalId }), BindFact, BindFact.parse(decision));
     return createFact(facts, decisionSubject(space, ref), DecisionFact, { ...decision, caller });
   }
   const { id, request, authz, sourceSeq } = decision;

@@ -21,6 +21,7 @@ import { Line, type Manifest } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import type { Plan } from "./plan.ts";
+import { isPruned } from "../broker/storage/stored-headers.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
@@ -48,7 +49,9 @@ async function hasWorkflows(nc: NatsConnection, bucket: string): Promise<boolean
 async function* rowLines(nc: NatsConnection, bucket: string, filter: string): AsyncGenerator<Line> {
   const next = (seq: number) =>
     retryWhileLeaderless(() => leaderNext(nc, bucketStream(bucket), kvKey(bucket, filter), seq));
-  for (let entry = await next(1); entry !== undefined; entry = await next(entry.seq + 1)) yield lineOf(entry);
+  for (let entry = await next(1); entry !== undefined; entry = await next(entry.seq + 1)) {
+    if (!isPruned(entry.headers)) yield lineOf(entry);
+  }
 }
 
 /** Writes into empty streams. */

@@ -87,6 +87,14 @@ const NEXT: Partial<Record<ErrorCode, string>> = {
   [ErrorCode.Unavailable]: "try again; if this persists, check the broker's JetStream status",
 };
 
+/** The account's storage limit (10002) or the server's (10023, 10047) has been reached. */
+const STORE_FULL: ReadonlySet<number | undefined> = new Set([10002, 10023, 10047]);
+const STORE_FULL_NEXT =
+  "the operator can free space with cotal run prune or cotal limits set, or raise the broker's storage limit";
+
+/** Whether a write failed because the store is full. This also holds for such an error in a daemon's reply. */
+export const isStoreFull = (error: unknown): boolean => STORE_FULL.has(apiNumber(error));
+
 /** The error object of a JetStream API response. */
 export type ApiFault = {
   readonly code: number;
@@ -99,10 +107,11 @@ export function fromApi(fault: ApiFault, action: string): CotalError {
   const number = fault.err_code ?? 0;
   const code = BY_NUMBER.get(number) ?? BY_STATUS.get(fault.code) ?? ErrorCode.Internal;
   const text = code === ErrorCode.Conflict || fault.description === undefined ? code : fault.description;
-  return new CotalError(code, `${action}: ${text}`, {
+  const isFull = STORE_FULL.has(number);
+  return new CotalError(code, isFull ? `the space's storage is full (${action}: ${text})` : `${action}: ${text}`, {
     outcome: Outcome.NotExecuted,
     details: [{ kind: API_DETAIL, number, status: fault.code }],
-    ...nextFor(code),
+    ...(isFull ? { next: STORE_FULL_NEXT } : nextFor(code)),
   });
 }
 

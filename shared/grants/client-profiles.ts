@@ -50,6 +50,7 @@ import { managerStatusRows } from "./manager-grants.ts";
 import { delegationOperatorRows, handleCallerRows } from "./delegation-profiles.ts";
 import { authorityOperatorRows } from "./remote-manager-grants.ts";
 import { workerRows } from "./pool-grants.ts";
+import { RetentionCommand } from "../protocol/api/retention-contract.ts";
 
 export type { HolderScope };
 
@@ -234,7 +235,7 @@ export function operatorRows(scope: HolderScope): Row[] {
   return [
     ...callerRows(scope),
     describeRow(scope),
-    ...commandRows(scope, OPERATOR_COMMANDS, "administer the space"),
+    ...commandRows(scope, [...OPERATOR_COMMANDS, RetentionCommand.Limits], "administer the space"),
     ...commandRows(scope, OPERATOR_READS, "operator, mediated reads", EndpointName.Delivery),
     ...commandRows(scope, OPERATOR_AUTH_COMMANDS, "manage actors", EndpointName.Auth),
     ...commandRows(scope, Object.values(ServingCommand), "manage HTTP services", EndpointName.Serving),

@@ -56,6 +56,7 @@ import { StateCommand } from "../protocol/api/state-contract.ts";
 import { watchRows } from "./state-profile.ts";
 import { DELEGATION_COMMANDS, delegationRecordRows } from "./delegation-profiles.ts";
 import { AUTHORITY_COMMANDS, authorityEdgeRows } from "./remote-manager-grants.ts";
+import { RetentionCommand } from "../protocol/api/retention-contract.ts";
 
 /** A serving daemon's instance id and process epoch (§13.1). */
 export type ServeScope = HolderScope & { readonly instanceId: string; readonly epoch: number };
@@ -143,7 +144,10 @@ const GENERAL_COMMANDS = Object.values(ProvisionerCommand).filter(
 
 /** Grants for the provisioner's second front connection, which serves administrative commands. */
 export function provisionerAdminRows(scope: ServeScope): Row[] {
-  return [inbox(front, scope), ...serveRows(scope, EndpointName.Provisioner, PROVISIONER_ADMIN_COMMANDS)];
+  return [
+    inbox(front, scope),
+    ...serveRows(scope, EndpointName.Provisioner, [...PROVISIONER_ADMIN_COMMANDS, RetentionCommand.Limits]),
+  ];
 }
 
 export function provisionerRows(scope: ServeScope): Row[] {
@@ -159,6 +163,8 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ServiceCommand.Service,
       POOLS_COMMAND,
       TransferCommand.Bucket,
+      RetentionCommand.PruneRuns,
+      RetentionCommand.ReleaseReserve,
       HANDLE_CHECK,
       DESCRIBE,
     ]),
@@ -196,6 +202,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
       ];
     }),
     ...WRITE_BUCKETS.map((key) => pub(store, kvKey(names.bucket[key], ">"), "rows this daemon owns")),
+    pub(store, jsApi.messageDelete(bucketStream(names.bucket.leases)), "release the storage reserve"),
     ...[recordFilter("svc", "spec"), recordFilter("svc", "status"), recordFilter("govern")].map((filter) =>
       pub(store, kvKey(names.bucket.records, filter), "write service records and governance heads"),
     ),
@@ -362,6 +369,7 @@ export function authServerRows(scope: ServeScope): Row[] {
       ...DELEGATION_COMMANDS,
       ...AUTHORITY_COMMANDS,
       ServiceCommand.Authority,
+      RetentionCommand.PruneIdentities,
       DESCRIBE,
     ]),
     pub(front, sys.ownConnections, "§13.1 check whether a retired lifecycle is still connected"),
@@ -571,13 +579,17 @@ export function historyPurgerRows(scope: HolderScope): Row[] {
   return [inbox(store, scope), pub(store, jsApi.streamPurge(chat), "purge chat history")];
 }
 
-/** Grants for upgrading a ledger stream that an earlier version created. */
+/** Grants for upgrading the streams of facts and protected rows that an earlier version created. */
 export function storeUpgraderRows(scope: HolderScope): Row[] {
-  const stream = bucketStream(spaceNames(scope.space).bucket.auth);
+  const { bucket, epf } = spaceNames(scope.space);
   return [
     inbox(store, scope),
-    pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
-    pub(store, jsApi.streamUpdate(stream), "upgrade stream configuration"),
+    ...[epf, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
+      (stream) => [
+        pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
+        pub(store, jsApi.streamUpdate(stream), "upgrade stream configuration"),
+      ],
+    ),
   ];
 }
 

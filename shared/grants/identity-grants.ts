@@ -3,11 +3,17 @@ import { inboxGrant } from "../protocol/base/broker-subjects.ts";
 import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts";
 import { AuthCommand } from "./commands.ts";
 import { Account, type HolderScope, type Row, pub, sub } from "./row.ts";
+import { RetentionCommand } from "../protocol/api/retention-contract.ts";
 
 const { AgentEnrol, AgentResume, AgentTakeover, AgentRetire, RunAdmit, RunLogin, RunRetire } = AuthCommand;
 
 export const AGENT_IDENTITY_COMMANDS: readonly string[] = [AgentEnrol, AgentResume, AgentTakeover, AgentRetire];
-export const RUN_IDENTITY_COMMANDS: readonly string[] = [RunAdmit, RunLogin, RunRetire];
+export const RUN_IDENTITY_COMMANDS: readonly string[] = [
+  RunAdmit,
+  RunLogin,
+  RunRetire,
+  RetentionCommand.PruneIdentities,
+];
 
 const callRow = ({ space, holder }: HolderScope, endpoint: string, command: string, why: string): Row =>
   pub(Account.Front, endpointSubjects(space).oneGrant(endpoint, command, holder), why);

@@ -92,6 +92,9 @@ export function canonicalizerRows(
     ...[recordFilter("goal", "status"), recordFilter("oblig")].map((filter) =>
       pub(store, kvKey(bucket.records, filter), "write goal status and obligations"),
     ),
+    ...[jsApi.directGet(epf), jsApi.messageDelete(epj), kvKey(bucket.records, recordFilter("goaleff"))].map((subject) =>
+      pub(store, subject, "prune finished submissions"),
+    ),
   ];
 }
 

@@ -286,7 +286,7 @@ export const PROFILES = {
     rows: sessionWriterRows,
   }),
   "store-upgrader": built<HolderScope>({
-    summary: "upgrades an earlier version's ledger stream at startup",
+    summary: "upgrades an earlier version's streams at startup",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,

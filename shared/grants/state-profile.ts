@@ -47,6 +47,7 @@ export function stateRecordRows(space: string): Row[] {
     recordFilter("trait"),
     recordFilter("services"),
     recordFilter("servicepolicy"),
+    recordFilter("limits"),
   ].map((filter) =>
     pub(
       store,

@@ -16,6 +16,7 @@ import { Account, type Row, pub, sub } from "./row.ts";
 import { WORKFLOW_COMMANDS } from "./run-grants.ts";
 import { runIdentityRows } from "./identity-grants.ts";
 import { StateCommand } from "../protocol/api/state-contract.ts";
+import { RetentionCommand } from "../protocol/api/retention-contract.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -30,6 +31,9 @@ export function workflowRows(scope: ServeScope): Row[] {
       front,
       ep.oneGrant(EndpointName.Provisioner, StateCommand.Checkpoint, scope.holder),
       "§13.6 checkpoints of runs",
+    ),
+    ...[RetentionCommand.PruneRuns, RetentionCommand.ReleaseReserve].map((command) =>
+      pub(front, ep.oneGrant(EndpointName.Provisioner, command, scope.holder), "prune finished runs"),
     ),
     ...runIdentityRows(scope),
     ...storeRows(scope),

@@ -18,20 +18,29 @@ import { ErrorCode, toCotalError } from "../protocol/base/errors.ts";
 import { generateNonce } from "../protocol/base/principals.ts";
 import { EndpointName } from "../protocol/endpoint/names.ts";
 import { newKey } from "../trust/keys.ts";
+import { isStoreFull } from "../broker/errors.ts";
+import {
+  IDENTITY_RETENTION_CLUSTER,
+  PruneIdentitiesAnswer,
+  type PruneIdentitiesArgs,
+  RetentionCommand,
+} from "../protocol/api/retention-contract.ts";
+import { isOverQuota } from "./retention.ts";
+import { addBuiltinEndpoint } from "../client/rpc/builtin-digests.ts";
 
 const DEADLINE_MS = 30_000;
 /** The auth service's default limit per caller and command. */
 const CONCURRENCY = 16;
 const CLOCK = { now: () => performance.now(), sleep: (ms: number) => sleep(ms), jitter: Math.random };
 
-function client<Args, Answer>(call: Call, command: AuthCommand, answer: z.ZodType<Answer>) {
+function client<Args, Answer>(call: Call, command: string, answer: z.ZodType<Answer>) {
   const limit = pLimit(CONCURRENCY);
   return (args: Args): Promise<Answer> =>
     limit(() =>
       withRetries(CLOCK, {
         deadlineMs: DEADLINE_MS,
         // These commands are as safe to repeat as a read.
-        shouldRetry: (error) => mayRetryCall(error, "read"),
+        shouldRetry: (error) => mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error),
         attempt: async () => answer.parse((await call(EndpointName.Auth, command, args)).data),
       }),
     );
@@ -74,9 +83,12 @@ export type RunIdentities = {
   readonly login: (run: Pick<shape.RunLoginArgs, "runId" | "takeoverId">) => Promise<RunLogin>;
   /** Close the run's connections first. Resolves once logins and spawns are denied. */
   readonly retire: (run: shape.RunRef) => Promise<unknown>;
+  /** Removes the ledger rows of a retired run, and of those of its agents that are retired. */
+  readonly prune: (args: PruneIdentitiesArgs) => Promise<PruneIdentitiesAnswer>;
 };
 
 export function runIdentities(call: Call): RunIdentities {
+  addBuiltinEndpoint(EndpointName.Auth, IDENTITY_RETENTION_CLUSTER);
   const requestJwt = client<shape.RunLoginArgs, shape.RunLoginAnswer>(call, AuthCommand.RunLogin, shape.RunLoginAnswer);
   // All runs share the key, so each has one ledger row per host process, however often it logs in.
   const user = newKey("user");
@@ -84,6 +96,7 @@ export function runIdentities(call: Call): RunIdentities {
     admit: client(call, AuthCommand.RunAdmit, shape.AdmittedRun),
     login: (run) => logIn(user.sign, (inboxNonce) => requestJwt({ ...run, userKey: user.publicKey, inboxNonce })),
     retire: client(call, AuthCommand.RunRetire, shape.Retired),
+    prune: client(call, RetentionCommand.PruneIdentities, PruneIdentitiesAnswer),
   };
 }
 

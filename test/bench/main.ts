@@ -20,6 +20,7 @@ import { loadIdle } from "./load-idle.ts";
 import { manager } from "./manager.ts";
 import { recovery } from "./recovery.ts";
 import { serving } from "./serving.ts";
+import { storage, storageRun } from "./storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflow } from "./workflow/workflow.ts";
 import { pool } from "./pool/pool.ts";
@@ -44,6 +45,8 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "workflow-replay": workflowReplay,
   "workflow-memory": workflowMemory,
   serving,
+  storage,
+  "storage-run": storageRun,
 };
 
 const args = process.argv.slice(2);

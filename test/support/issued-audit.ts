@@ -25,6 +25,7 @@ import { readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
 import { newKey } from "../../shared/trust/keys.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
 import { connectStoreObserver } from "./store-observer.ts";
+import { runActor, runGrantKey } from "../../shared/protocol/ledger/run-rows.ts";
 
 export type IssuedAudit = {
   /** Records a bearer token issued by the exchange. */
@@ -88,8 +89,10 @@ export async function auditIssues(
         if (found !== undefined) keep(ROWS, lineOf(id, row ?? ""));
       };
       for (const [name, { times, whose }] of came) {
+        const runId = /run (\S+) client/.exec(whose)?.[1];
+        const isPruned = runId !== undefined && found?.keys.has(runGrantKey(runActor(runId))) === false;
         for (const [at, time] of times.entries()) {
-          if (Date.now() - time > MAX_BEARER_SECONDS * 1000) keep(ISSUED, lineOf(`${name}#${at}`, whose));
+          if (isPruned || Date.now() - time > MAX_BEARER_SECONDS * 1000) keep(ISSUED, lineOf(`${name}#${at}`, whose));
           else note(`${name}#${at}`, whose, found?.of(name)[at]);
         }
       }
@@ -122,30 +125,34 @@ type Rows = {
 async function rowsOf(state: string, url: string, space: string): Promise<Rows> {
   const bucket = `$KV.cotal_auth_${space}.`;
   const store = await connectStoreObserver(state, url, space);
-  const keys = new Set<string>();
+  const [keys, retired] = [new Set<string>(), new Set<string>()];
   const evidence: { readonly key: string; readonly connId: string; readonly root: string }[] = [];
   try {
     const scanner = createScanner(store, { stream: `KV_cotal_auth_${space}`, consumer: "issued_audit" });
-    await scanner.scan([`${bucket}natkey.>`, `${bucket}cred.>`], ({ subject, data }) => {
-      const key = subject.slice(bucket.length);
-      // Pruned evidence leaves a delete marker.
-      if (data.length === 0) return;
-      keys.add(key);
-      if (!key.startsWith("natkey.")) return;
-      const row = JSON.parse(new TextDecoder().decode(data)) as Omit<Act, "owner" | "actor"> & {
-        connId: string;
-        view?: string;
-      };
-      // Attach sessions and handles all use one connection name.
-      const connId =
-        DELEGATED_VIEWS.has(row.view) && isUserKey(row.connId.split("_")[1] ?? "") ? "delegated" : row.connId;
-      // A manager that no actor hosts has no root credential. Its own credential is named after its key.
-      const isUnhosted = row.connId.startsWith(row.lifecycleUid) && row.view?.endsWith("-manager") === true;
-      const root = isUnhosted
-        ? `epcred.manager.${row.connId.replace("_", ".")}`
-        : `cred.${row.lifecycleUid}.${row.credentialId}`;
-      evidence.push({ key, connId, root });
-    });
+    await scanner.scan(
+      [`${bucket}natkey.>`, `${bucket}cred.>`, `${bucket}gate.>`, `${bucket}rungrant.>`],
+      ({ subject, data }) => {
+        const key = subject.slice(bucket.length);
+        // Pruned evidence leaves a delete marker.
+        if (data.length === 0) return;
+        keys.add(key);
+        if (key.startsWith("gate.") && Buffer.from(data).includes('"retired"')) retired.add(key.slice("gate.".length));
+        if (!key.startsWith("natkey.")) return;
+        const row = JSON.parse(new TextDecoder().decode(data)) as Omit<Act, "owner" | "actor"> & {
+          connId: string;
+          view?: string;
+        };
+        // Attach sessions and handles all use one connection name.
+        const connId =
+          DELEGATED_VIEWS.has(row.view) && isUserKey(row.connId.split("_")[1] ?? "") ? "delegated" : row.connId;
+        // A manager that no actor hosts has no root credential. Its own credential is named after its key.
+        const isUnhosted = row.connId.startsWith(row.lifecycleUid) && row.view?.endsWith("-manager") === true;
+        const root = isUnhosted
+          ? `epcred.manager.${row.connId.replace("_", ".")}`
+          : `cred.${row.lifecycleUid}.${row.credentialId}`;
+        evidence.push({ key, connId, root });
+      },
+    );
     await scanner.scan(
       [`${bucket}epcred.manager.>`, `${bucket}epgate.manager.>`],
       ({ subject }) => void keys.add(subject.slice(bucket.length)),
@@ -156,7 +163,8 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
   const by = new Map<string, string[]>();
   const add = (name: string, key: string) => by.set(name, [...(by.get(name) ?? []), key]);
   for (const { key, connId, root } of evidence) {
-    if (!keys.has(root)) continue;
+    // Pruning removes the credential rows of a retired lifecycle.
+    if (!keys.has(root) && !retired.has(root.split(".")[1] ?? "")) continue;
     add(connId, key);
     // An endpoint instance names its connection by its id alone.
     if (connId.includes("_")) add(connId.split("_")[0] ?? "", key);

@@ -117,6 +117,7 @@ export const NO_JOURNAL_HOOKS = {
   onQuarantine: ignore,
   onFinished: ignore,
   onBacklog: ignore,
+  onPruned: ignore,
   onItemFinished: ignore,
   onLeaseExpired: ignore,
   onPools: ignore,

@@ -71,6 +71,7 @@ export async function startWorkflowSpace(...daemons: ("manager" | "workflow")[])
     troubles,
     /** How many requests the endpoint has refused for lack of capacity. */
     refusals: () => refusals,
+    served,
     plane,
     folder,
     session,

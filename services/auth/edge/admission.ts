@@ -34,6 +34,7 @@ import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
 import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
 import { sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
+import type { FullStore } from "./full-store.ts";
 
 export type AdmissionOptions = {
   readonly space: string;
@@ -46,6 +47,7 @@ export type AdmissionOptions = {
   readonly front: { readonly account: string; readonly signer: SigningKey };
   /** Returns the space's current connection limits, which every JWT carries. */
   readonly connection: () => ConnectionLimits;
+  readonly fullStore?: FullStore;
   readonly limits: ConnectLimits;
   readonly authority: Pick<Authority, "check" | "recheck" | "recordConnect">;
   /** Epoch milliseconds. */
@@ -94,6 +96,7 @@ export async function decideAdmission(request: CalloutRequest, options: Admissio
   try {
     return await admit(request, options, claims, startedAt);
   } catch (cause) {
+    options.fullStore?.note(cause);
     return { ...deny(denialOf(cause), who), cause };
   }
 }

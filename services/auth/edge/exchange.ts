@@ -35,6 +35,7 @@ import {
   retryLaterResponse,
 } from "./refusals.ts";
 import type { SelectionWindows } from "./selection-windows.ts";
+import type { FullStore } from "./full-store.ts";
 
 export type ExchangeOptions = {
   readonly space: string;
@@ -46,6 +47,7 @@ export type ExchangeOptions = {
   readonly authority: Pick<Authority, "enrol" | "check" | "verifyAgentSecret" | "chooseView">;
   /** Shared with this space's callout. */
   readonly limits: Pick<ConnectLimits, "limited">;
+  readonly fullStore?: FullStore | undefined;
   readonly bearer: { readonly issuer: string; readonly audience: string; readonly signer: BearerSigner };
   /** The sentinel credential that clients present with their bearer. It is not secret. */
   readonly sentinel: string;
@@ -104,6 +106,7 @@ async function exchange(body: unknown, face: Face, inFlight: InFlight, options: 
   const exceeded = options.limits.limited(who);
   if (exceeded !== undefined) return { answer: rateLimited(exceeded), result: "rate-limited", who };
   try {
+    options.fullStore?.assertRoom();
     const handled: RouteResult = await inFlight.limitOwner(who.owner, () =>
       serveAuthenticated(request, face, caller, options),
     );

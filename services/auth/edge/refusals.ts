@@ -8,6 +8,7 @@ import { RATE_LIMITED } from "../../../shared/protocol/api/exchange-shapes.ts";
 import type { SelectionRefusal } from "../plane/managers.ts";
 import type { ExceededLimit } from "./connect-limits.ts";
 import { ProofFault } from "./idp.ts";
+import { isStoreFull } from "../../../shared/broker/errors.ts";
 
 export type FaceResponse = {
   readonly status: number;
@@ -44,15 +45,18 @@ export function refuse(body: RefusalBody, status = STATUS[body.code] ?? 500): Fa
 }
 
 /** Converts an error to a response, hiding the message of an `internal` error. */
-export function refusalOf({ code, message, next, outcome }: CotalError): FaceResponse {
+export function refusalOf(error: CotalError): FaceResponse {
+  const { code, message, next, outcome } = error;
   const internal = code === ErrorCode.Internal;
-  return refuse({
+  const body = {
     code,
     reason: code,
     error: internal ? "the auth service failed" : message,
     next: internal ? "try again, and check the auth service log" : (next ?? "ask the operator of the space"),
     ...(outcome === undefined ? {} : { outcome }),
-  });
+  };
+  // A client reports the usual status, 429, as too many requests. 507 is Insufficient Storage.
+  return refuse(body, isStoreFull(error) ? 507 : undefined);
 }
 
 export function rateLimited({ limit, retryAfterSeconds }: ExceededLimit): FaceResponse {

@@ -8,13 +8,13 @@
  *    late request cannot affect a successor.
  * 3. Restoring a backup drops the digests. A grant without a digest accepts the first one that a manager presents.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
+import { isCode, isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
 import type { Row } from "../../../shared/ledger/store.ts";
 import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
 import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
 import { CHAT_PARENT } from "../../../shared/protocol/ledger/chat-rows.ts";
 import { isRunActor, runActor } from "../../../shared/protocol/ledger/run-rows.ts";
 import { readActor } from "../plane/actor-reads.ts";
@@ -26,6 +26,7 @@ import { takeOverActor } from "../plane/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
+import { createQuota, isOverQuota } from "../../../shared/service/retention.ts";
 
 const { Spawn, AssignRoles } = CapabilityName;
 
@@ -33,7 +34,37 @@ type AgentRow = ActorRow & { readonly parent: NonNullable<ActorRow["parent"]> };
 /** `limit` is the most that the spawner may delegate: its grant, or for a run, what the run may currently do. */
 type Spawner = { readonly parent: ActorRow; readonly limit: ActorPermissions };
 
-export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise<EnrolledAgent> {
+/** Calls `grant`, unless the owner already has as many agents as it may. */
+type AgentQuota = (owner: string, grant: () => Promise<unknown>) => Promise<unknown>;
+
+export function createAgentQuota(deps: PlaneDeps, readLimit: () => Promise<number | null>): AgentQuota {
+  const count = async (owner: string): Promise<number> => {
+    const names = new Set<string>();
+    let cursor: number | undefined;
+    do {
+      const page = await deps.ledgerPage("auth", actorKey.actorsOf(owner), cursor);
+      for (const { key, value } of page.rows) {
+        const row = ActorRow.safeParse(value).data;
+        if (row?.kind === "managed" && row.state === "active") names.add(key);
+        else names.delete(key);
+      }
+      ({ cursor } = page);
+    } while (cursor !== undefined);
+    return names.size;
+  };
+  const quota = createQuota({
+    of: "agents",
+    next: "despawn one, or ask the operator to change cotal limits set agents",
+    count,
+  });
+  return async (owner, grant) => quota(owner, await readLimit(), grant);
+}
+
+export async function enrolAgent(
+  deps: PlaneDeps,
+  args: AgentEnrolArgs,
+  withinQuota: AgentQuota,
+): Promise<EnrolledAgent> {
   const spawner = await resolveSpawner(deps, args.spawner);
   // `CHAT_PARENT` is `cli`, the owner's own actor. An agent of that name would lock the owner out and be mistaken for a
   // person.
@@ -52,8 +83,11 @@ export async function enrolAgent(deps: PlaneDeps, args: AgentEnrolArgs): Promise
     if (!isRetry) throw nameInUse(agent);
   } else if (found?.value.secretDigest !== agent.secretDigest) {
     const grant = { ...agent, ...lists, name: args.name ?? args.actor, kind: "managed", parent } as const;
-    await grantOnce(deps, grant, found).catch((error: unknown) => {
-      if (!isCode(error, ErrorCode.ResourceExhausted)) throw error;
+    await withinQuota(agent.owner, () => grantOnce(deps, grant, found)).catch(async (error: unknown) => {
+      if (isConflict(error) && (await readActor(deps.ledger, agent)) === undefined) {
+        throw notExecuted(ErrorCode.Unavailable, `an earlier agent named ${agent.actor} is being pruned`, "try again");
+      }
+      if (!isCode(error, ErrorCode.ResourceExhausted) || isOverQuota(error) || isStoreFull(error)) throw error;
       // The grant is too large. Report that as `bad-request`, because callers retry `resource-exhausted`.
       const { message, next } = toCotalError(error);
       throw badRequest(message, next);

@@ -19,7 +19,7 @@ import { nowSeconds } from "../../../shared/service/identity.ts";
 import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
 import type { ResumeEvent } from "../plane/operations.ts";
-import { enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
+import { createAgentQuota, enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
@@ -37,7 +37,13 @@ const OWN_LANES = new Set([
 /** Commands in one lane share a concurrency limit. Separate lanes stop a burst of spawns blocking the operator. */
 export const authLane = (command: string): string => (OWN_LANES.has(command) ? command : "default");
 
-export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (event: ResumeEvent) => void) {
+/** `readAgentLimit` returns how many agents an owner may have, or `null` for any number. */
+export function managedCommands(
+  deps: PlaneDeps,
+  runDeps: RunDeps,
+  onEvent: (event: ResumeEvent) => void,
+  readAgentLimit: () => Promise<number | null> = () => Promise.resolve(null),
+) {
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);
   const agentRetirer = createRetirer(deps, onEvent, stopping.signal);
@@ -45,6 +51,7 @@ export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (eve
   const forAgent = restrictTo(deps, EndpointName.Manager);
   const forRun = restrictTo(deps, EndpointName.Workflow);
   const forInstance = restrictTo(deps, EndpointName.Provisioner);
+  const withinQuota = createAgentQuota(deps, readAgentLimit);
   const handlers = {
     [Name.DaemonCredential]: async (args, { caller }) => {
       await assertHoldsPlane(deps);
@@ -55,7 +62,7 @@ export function managedCommands(deps: PlaneDeps, runDeps: RunDeps, onEvent: (eve
       const { file, authSigner: signer } = runDeps.keys;
       return { jwt: instanceSentinel(deps.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }) };
     },
-    [Name.AgentEnrol]: (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args)),
+    [Name.AgentEnrol]: (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args, withinQuota)),
     [Name.AgentResume]: (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
     [Name.AgentTakeover]: (args, { caller }) => forAgent(caller, args.actor, () => takeOverAgent(deps, args)),
     [Name.AgentRetire]: async (args, { caller }) => {

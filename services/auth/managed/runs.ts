@@ -15,7 +15,7 @@ import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
 import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
 import { reserve } from "../../../shared/ledger/lifecycle/reservation.ts";
 import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
-import { readGate } from "../../../shared/ledger/transitions.ts";
+import { readGate, readHead } from "../../../shared/ledger/transitions.ts";
 import {
   AdmittedRun,
   type RunAdmitArgs,
@@ -67,6 +67,9 @@ async function ensureGrant(deps: PlaneDeps, args: RunAdmitArgs): Promise<RunGran
     // Only readmission after a restore passes a ceiling. A late retry of the first admission must not revive the run.
     if (args.ceiling === undefined) throw runEnded();
     await finishActorRetirement(deps, who, found.value.uid);
+  } else if (args.ceiling === undefined && (await readHead(ledger, who)) !== undefined) {
+    // The run's grant has been pruned.
+    throw runEnded();
   }
   const { capabilities, ...lists } = normalisePermissions(found?.value.ceiling ?? args.ceiling ?? starter);
   const run: RunGrantRow = {

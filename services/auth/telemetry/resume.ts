@@ -30,7 +30,7 @@ export function resumeTelemetry(
         );
         break;
       case "failed":
-        limitLog((dropped) => log.warn("Could not scan the gates", { space, err: event.cause, ...dropped }));
+        limitLog((dropped) => log.warn("Could not scan the ledger", { space, err: event.cause, ...dropped }));
     }
   };
 }

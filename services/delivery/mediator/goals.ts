@@ -32,6 +32,7 @@ import {
 } from "../../../shared/protocol/journal/subjects.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
+import { isPruned } from "../../../shared/broker/storage/stored-headers.ts";
 
 const PAGE_SIZE = 100;
 const READ_CONCURRENCY = 16;
@@ -89,7 +90,7 @@ export async function goals(mediator: Mediator, caller: Caller, args: GoalsArgs)
   });
   const listed = await mapConcurrent(page.messages, READ_CONCURRENCY, async (entry) => {
     const ref = parseDecisionSubject(entry.subject);
-    if (ref === undefined) return [];
+    if (ref === undefined || isPruned(entry.headers)) return [];
     const { data: _, error, ...status } = await readGoalStatus(mediator, ref, parseEntry(DecisionFact, entry));
     const summary = error && { code: error.code, message: error.message.slice(0, MAX_LISTED_MESSAGE_LENGTH) };
     return [{ ...status, error: summary, receipt: undefined }];

@@ -17,6 +17,7 @@ import { missingReplicas } from "./replicas.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { overdueTimers } from "./timers.ts";
 import { pools } from "./pools.ts";
+import { retention } from "./retention.ts";
 
 /** With more skew, the timestamps in a conversation can appear out of order. */
 const MAX_SKEW_MS = 2000;
@@ -34,6 +35,7 @@ const CHECKED = [
   "timers",
   "protocol of what serves",
   "disk",
+  "retention",
   "clock",
 ];
 
@@ -61,6 +63,7 @@ export async function check(context: SpaceContext) {
     foreignProtocols(context),
     endpointGates(context.serving, brokerNow()),
     disk(context),
+    retention(context),
     missingReplicas(context),
   ]);
   const findings = [

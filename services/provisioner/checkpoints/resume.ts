@@ -77,7 +77,7 @@ export async function resumeCheckpoint(
   const row: AnswerRow = { v: 1, ...answer, answerId, at: context.now() };
   await writeRow(context, recordKey("answer", { ...ref, id: answerId }), row);
   const settled = await settle(context, stored, { outcome: "resumed", answerId });
-  if (settled === undefined) throw noLongerWaiting(await loadCheckpoint(context, ref));
+  if (settled === undefined) throw noLongerWaiting(await loadCheckpoint(context, ref), context.now());
   await disarm(context, settled);
   return settled;
 }

@@ -22,6 +22,8 @@ import { createWaitingList } from "./waiting.ts";
 import { serviceHandlers } from "../user-services/command.ts";
 
 const RECONCILE_MS = pollInterval(5000);
+/** A checkpoint that ends and is pruned between two passes stays in the waiting list until that is rebuilt. */
+const REBUILD_MS = 3_600_000;
 
 /** `store` is a connection with the `state-writer` profile. */
 export function startStateWriter(
@@ -77,6 +79,8 @@ async function reconcileUntilStopped(context: CheckpointContext, hooks: TimerHoo
     waiting.invalidate();
     wake.abort();
   });
+  const rebuilding = setInterval(waiting.invalidate, REBUILD_MS).unref();
+  stopping.addEventListener("abort", () => clearInterval(rebuilding));
   while (!stopping.aborted) {
     wake = new AbortController();
     await reconcile(context, waiting, hooks).catch((thrown: unknown) => {

@@ -8,6 +8,7 @@
  *    expiry or cancellation wins.
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
+import { z } from "zod";
 import { isCode, isConflict } from "../../../shared/broker/errors.ts";
 import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
 import { leaderLast } from "../../../shared/broker/storage/leader.ts";
@@ -23,6 +24,7 @@ import {
   AnswerRow,
   CheckpointSpec,
   CheckpointStatus,
+  PrunedCheckpoint,
   Settlement,
   settlementSubject,
 } from "../../../shared/protocol/records/checkpoint-rows.ts";
@@ -69,13 +71,18 @@ export async function readSpec(
   return row;
 }
 
+const StoredStatus = z.union([CheckpointStatus, PrunedCheckpoint]);
+
+const readStatus = ({ store, names }: CheckpointStore, ref: CheckpointRef) =>
+  readTyped(store, names.bucket.records, recordKey("cp", ref, "status"), StoredStatus);
+
 export async function findCheckpoint(
   context: CheckpointStore,
   ref: CheckpointRef,
 ): Promise<StoredCheckpoint | undefined> {
   const { store, names, space } = context;
-  const status = await readTyped(store, names.bucket.records, recordKey("cp", ref, "status"), CheckpointStatus);
-  if (status === undefined) return undefined;
+  const status = await readStatus(context, ref);
+  if (status === undefined || "pruned" in status.value) return undefined;
   const [spec, fact] = await Promise.all([
     readSpec(context, ref),
     status.value.state === "waiting" ? leaderLast(store, names.epf, settlementSubject(space, ref)) : undefined,
@@ -89,8 +96,12 @@ export async function findCheckpoint(
 
 export async function loadCheckpoint(context: CheckpointStore, ref: CheckpointRef): Promise<StoredCheckpoint> {
   const stored = await findCheckpoint(context, ref);
-  if (stored === undefined) throw notFound(ref);
-  return stored;
+  if (stored !== undefined) return stored;
+  const status = (await readStatus(context, ref))?.value;
+  if (status === undefined || !("pruned" in status)) throw notFound(ref);
+  const ended = `${status.pruned} at ${new Date(status.settledAt).toISOString()}`;
+  const message = `the checkpoint ${ref.token} already ended as ${ended}, and retention has removed it`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "use a new token for a new question");
 }
 
 /** Returns the existing checkpoint if its token (its ID) was already used with the same schema, holder and approval. */
@@ -157,12 +168,16 @@ async function copySettlement(
 
 /** A checkpoint counts as expired from its deadline, even if its timer has not fired yet. */
 export function assertWaiting({ now }: CheckpointStore, stored: StoredCheckpoint): void {
-  if (stored.status.state !== "waiting" || now() >= stored.status.deadline) throw noLongerWaiting(stored);
+  if (stored.status.state !== "waiting" || now() >= stored.status.deadline) throw noLongerWaiting(stored, now());
 }
 
-export function noLongerWaiting({ status: { state, deadline } }: StoredCheckpoint): CotalError {
+export function noLongerWaiting({ status: { state, deadline } }: StoredCheckpoint, now: number): CotalError {
   if (state === "resumed") return notExecuted(ErrorCode.Conflict, "the checkpoint was already answered");
   if (state === "cancelled") return notExecuted(ErrorCode.Conflict, "the checkpoint was cancelled");
+  // A cluster rejects the second of two settlements before the first can be read.
+  if (state === "waiting" && now < deadline) {
+    return notExecuted(ErrorCode.Conflict, "the checkpoint was answered or cancelled at the same time");
+  }
   return notExecuted(ErrorCode.Expired, `the checkpoint expired at ${new Date(deadline).toISOString()}`);
 }
 

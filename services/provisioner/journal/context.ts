@@ -24,6 +24,7 @@ import { batchReads } from "./batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
 import { hasRedeemedHandle } from "../../../shared/ledger/handles/access.ts";
+import { createResultQuota } from "./quota.ts";
 
 export type JournalOptions = FactWriter & {
   readonly front: NatsConnection;
@@ -45,11 +46,15 @@ export type Journal = JournalOptions & {
   readonly contracts: Contracts;
   readonly readGrant: (key: string) => Promise<{ revision: number; capabilities: readonly string[] } | undefined>;
   readonly readRecord: (key: string) => Promise<JsonRow | undefined>;
-  /** Recent acceptances, without their arguments. Facts never change, so these cannot be stale. */
+  /** Recent acceptances, without their arguments. Only pruning makes one stale (`UNPRUNED_MS`). */
   readonly accepted: LRUCache<string, AcceptanceFact>;
+  /** Rejects if the owner has as many stored results as it may. */
+  readonly checkQuota: (owner: string) => Promise<void>;
 };
 
 const MAX_CACHED_ACCEPTANCES = 1024;
+/** No acceptance is pruned until it is twice this old, so starting a younger one needs no check that it still exists. */
+export const UNPRUNED_MS = 1000;
 
 export function createJournal(options: JournalOptions): Journal {
   const { store, writer, space, isOpen } = options;
@@ -65,6 +70,7 @@ export function createJournal(options: JournalOptions): Journal {
     }),
     readRecord: batchReads((key) => readJson(store, names.bucket.records, key)),
     accepted: new LRUCache({ max: MAX_CACHED_ACCEPTANCES }),
+    checkQuota: createResultQuota(options),
   };
 }
 

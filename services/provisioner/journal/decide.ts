@@ -11,7 +11,7 @@ import { createFact } from "../../../shared/broker/journal/facts.ts";
 import { leaderGet } from "../../../shared/broker/storage/reads.ts";
 import { admitSubmission, recordDecision, retiredTarget } from "../../../shared/ledger/lifecycle/submissions.ts";
 import { digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
 import {
   type AcceptanceFact,
@@ -33,6 +33,8 @@ import { itemKey, poolOfRoute, poolRoute } from "../../../shared/protocol/pool/s
 import { MAX_ITEM_BYTES, encodeItem } from "../../../shared/protocol/pool/records.ts";
 import { admissionOf } from "../pools/admission.ts";
 import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
+import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { isOverQuota } from "../../../shared/service/retention.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
 const FACT_OVERHEAD_BYTES = 512;
@@ -94,6 +96,8 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   }
   const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid, request.auth) : undefined;
   if (refusal !== undefined) return refusal;
+  const overQuota = await quotaRefusal(journal, ref);
+  if (overQuota !== undefined) return overQuota;
   const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });
   if (valid.command.pool !== undefined) return admitToPool(journal, valid, valid.command.pool, fact, data.length);
   const maxBytes = (journal.store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
@@ -107,6 +111,17 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   }
   if (request.goalId === undefined || (await bindGoal(journal, valid, request.goalId))) return fact;
   return notExecuted(ErrorCode.Conflict, `the goal ${request.goalId} already exists for a different request`);
+}
+
+/** The steps of a workflow run are never rejected, because the quota was checked when the run started. */
+async function quotaRefusal(journal: Journal, { owner, actor }: Valid["ref"]): Promise<CotalError | undefined> {
+  try {
+    if (!isRunActor(actor)) await journal.checkQuota(owner);
+    return undefined;
+  } catch (error) {
+    if (isOverQuota(error)) return toCotalError(error);
+    throw error;
+  }
 }
 
 async function admitToPool(

@@ -12,6 +12,7 @@ import { isConflict, retryOnConflict } from "../../../shared/broker/errors.ts";
 import {
   NOT_STARTED,
   type StoredStatus,
+  readDecision,
   readEffect,
   readResult,
   readStatusRow,
@@ -32,10 +33,10 @@ import {
   EFFECTS_ROUTE,
 } from "../../../shared/protocol/journal/facts.ts";
 import { goalMayMove, isTerminal } from "../../../shared/protocol/journal/goal.ts";
-import { type Executor, executorSubjects } from "../../../shared/protocol/journal/subjects.ts";
+import { type Executor, executorSubjects, goalStatusSubject } from "../../../shared/protocol/journal/subjects.ts";
 import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
-import { type Journal, findAcceptance, notify } from "./context.ts";
+import { type Journal, UNPRUNED_MS, findAcceptance, notify } from "./context.ts";
 import {
   type Accepted,
   type AcceptedGoal,
@@ -45,6 +46,8 @@ import {
   forcedOutcome,
   readinessLeftMs,
 } from "./finish.ts";
+import { removeEntry } from "../../../shared/broker/storage/remove.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
 
 type WorkRequest = Exclude<ExecutorRequest, { op: "open" }>;
 
@@ -108,6 +111,14 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
       attempt: attempt + 1,
       executor: { instanceId, epoch },
     });
+    if (status.revision === 0 && (await wasPruned(journal, goal))) {
+      const records = bucketStream(journal.names.bucket.records);
+      await removeEntry(journal.store, records, {
+        subject: goalStatusSubject(journal.space, goal),
+        seq: claimed.revision,
+      });
+      return done({});
+    }
     return instruct(journal, goal, claimed);
   };
   try {
@@ -120,6 +131,11 @@ async function start(journal: Journal, { instanceId, epoch }: Executor, goal: Ac
   if (isElsewhere && (await signalExecutor(journal, goal, status.row))) return DROP;
   const result = await readResult(journal, goal);
   return result === undefined ? claim(status) : done(await completeGoal(journal, goal, status, result));
+}
+
+/** Pruned work has no status or result, like work that has not started. Its acceptance is replaced before those go. */
+async function wasPruned(journal: Journal, work: Accepted): Promise<boolean> {
+  return Date.now() - work.fact.ts > UNPRUNED_MS && (await readDecision(journal, work))?.decision !== "accepted";
 }
 
 async function instruct(journal: Journal, goal: AcceptedGoal, status: StoredStatus): Promise<Instruction> {
@@ -154,6 +170,7 @@ async function handleEffect(journal: Journal, work: Accepted, request: WorkReque
     return done({});
   }
   const [stored, forced] = await Promise.all([readEffect(journal, work), forcedOutcome(journal, work)]);
+  if (stored === undefined && (await wasPruned(journal, work))) return done({});
   if (stored === undefined && forced === undefined) return { next: "run" };
   // Do not run it: either its outcome is already stored, or it must end now and is recorded as cancelled.
   // A cancellation holds the target's lifecycle UID (empty without a target) and the retirement ID derived from it.

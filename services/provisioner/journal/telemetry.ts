@@ -11,6 +11,7 @@ export type JournalHooks = PoolHooks & {
   readonly onDecision: (result: "accepted" | "rejected" | "duplicate" | "conflict") => void;
   readonly onQuarantine: (endpoint: string, fact: QuarantineFact) => void;
   readonly onFinished: (state: TerminalState) => void;
+  readonly onPruned: (family: "submission" | "checkpoint") => void;
   readonly onBacklog: (undecided: number) => void;
   /** A broker operation failed and will be retried. */
   readonly onFault: (thrown: unknown) => void;
@@ -32,9 +33,14 @@ export function journalTelemetry({
     help: "Goals that finished, by terminal state.",
     labels: ["space", "result"],
   });
+  const pruned = metrics.counter({
+    name: `${metrics.prefix}pruned_total`,
+    help: "Finished work that was pruned, by family: submission or checkpoint.",
+    labels: ["space", "family"],
+  });
   const faults = metrics.counter({
     name: `${metrics.prefix}journal_faults_total`,
-    help: "Failures to fetch or decide submissions. Each is retried.",
+    help: "Failures to fetch, decide or prune submissions. Each is retried.",
     labels: ["space", "code"],
   });
   const backlog = metrics.gauge({
@@ -53,6 +59,7 @@ export function journalTelemetry({
       limitLog((dropped) => log.warn("Quarantined a submission", { ...fields, ...dropped }));
     },
     onFinished: (result) => goals.inc({ space, result }),
+    onPruned: (family) => pruned.inc({ space, family }),
     onBacklog: (undecided) => backlog.set({ space }, undecided),
     onFault: (thrown) => {
       const err = toCotalError(thrown);

@@ -73,7 +73,7 @@ export async function resumeRun(host: HostContext, caller: Caller, runId: string
 /** A restore pauses a run's children too. They are resumed first, so that repeating the command reaches them all. */
 async function resume(host: HostContext, before: RunRow, by: string): Promise<RunRow> {
   const identity = await readmit(host, before, by);
-  for (const other of host.table.all()) {
+  for (const other of host.table.open()) {
     const isPausedChild = other.parent?.run === before.runId && other.restored === true && other.end === undefined;
     if (isPausedChild) await resume(host, other, by).catch(ignoreRejection);
   }

@@ -9,6 +9,8 @@ import { migrateRun } from "./migrate.ts";
 import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
+import { pause } from "../../../shared/async/wait.ts";
+import { REMOVAL_MS } from "../../../shared/broker/storage/remove.ts";
 
 /** Bounds the memory of commands that load a whole journal. Those that change a run are counted separately. */
 const CONCURRENT_JOURNALS = 4;
@@ -26,7 +28,12 @@ export function workflowHandlers(host: HostContext): HandlerTable {
     "run-cancel": ({ runId, reason }, { caller }) => cancelRun(host, caller, runId, reason),
     "run-resume": ({ runId }, { caller }) => resumeRun(host, caller, runId),
     "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, args),
-    "run-prune": ({ olderThanMs }) => pruneRuns(host, olderThanMs),
+    "run-prune": async ({ olderThanMs }) => {
+      const result = await pruneRuns(host, olderThanMs);
+      // The space is free only once the broker has dropped the markers that replace the removed rows.
+      if (result.pruned > 0 && result.remaining === 0) await pause(1.5 * REMOVAL_MS, host.stopping);
+      return result;
+    },
     "schedule-set": (args, { caller }) => setSchedule(host, caller, args),
     "schedule-list": async (_, { caller }) => ({ schedules: await listSchedules(host, caller) }),
     "schedule-delete": (args, { caller }) => deleteSchedule(host, caller, args),

@@ -1,4 +1,5 @@
 /** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
+import { z } from "zod";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { type StepView, describeSteps, foldJournal } from "../../../shared/language/index.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
@@ -16,6 +17,7 @@ import { accessOf, requireRun } from "./access.ts";
 const DEFAULT_PAGE = 50;
 const READ_CONCURRENCY = 16;
 const STUCK_FAILURES = 5;
+const OPEN_STATES: ReadonlySet<shape.RunState> = new Set(["running", "waiting", "paused"]);
 /** A page ends with the step that takes its total size past this. */
 const PAGE_BYTES = 192 * 1024;
 
@@ -24,18 +26,28 @@ const cursorOf = ({ createdAt, runId }: RunRow): string => `${String(createdAt).
 
 export async function listRuns(host: HostContext, caller: Caller, args: shape.ListArgs): Promise<shape.RunPage> {
   const { states, name = "", schedule, createdAfter = -1, limit = DEFAULT_PAGE, cursor } = args;
-  const [maySee] = await Promise.all([accessOf(host, caller), host.table.catchUp()]);
-  const matches = host.table
-    .all()
-    .filter((row) => maySee(row.startedBy, row.starterUid) && row.createdAt > createdAfter && row.name.includes(name))
-    .filter((row) => schedule === undefined || row.schedule === schedule)
-    .filter((row) => args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES)
-    .filter((row) => states?.includes(summariseRun(row).state) ?? true);
-  const remaining = matches
-    .filter((row) => cursor === undefined || cursorOf(row) < cursor)
-    .toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1));
-  const last = remaining.length > limit ? remaining[limit - 1] : undefined;
-  return { runs: remaining.slice(0, limit).map(summariseRun), total: matches.length, cursor: last && cursorOf(last) };
+  const { table } = host;
+  const [maySee] = await Promise.all([accessOf(host, caller), table.catchUp()]);
+  const isMatch = (row: RunRow): boolean =>
+    maySee(row.startedBy, row.starterUid) &&
+    row.createdAt > createdAfter &&
+    row.name.includes(name) &&
+    (schedule === undefined || row.schedule === schedule) &&
+    (args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES) &&
+    (states?.includes(summariseRun(row).state) ?? true);
+  const newestOf = (rows: readonly RunRow[]): RunRow[] =>
+    rows.toSorted((a, b) => b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1)).slice(0, limit + 1);
+  const isOpenOnly = args.stuck === true || states?.every((state) => OPEN_STATES.has(state)) === true;
+  let [newest, total]: [RunRow[], number] = [[], 0];
+  for await (const row of isOpenOnly ? table.open() : table.stored()) {
+    if (!isMatch(row)) continue;
+    total += 1;
+    if (cursor !== undefined && cursorOf(row) >= cursor) continue;
+    if (newest.push(row) > 2 * limit) newest = newestOf(newest);
+  }
+  newest = newestOf(newest);
+  const last = newest.length > limit ? newest[limit - 1] : undefined;
+  return { runs: newest.slice(0, limit).map(summariseRun), total, cursor: last && cursorOf(last) };
 }
 
 export async function showRun(host: HostContext, caller: Caller, args: shape.ShowArgs): Promise<shape.Run> {
@@ -57,6 +69,8 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     args.program === true ? readProgram(store, row) : undefined,
     readRunUsage(store, runId),
   ]);
+  // A prune that is under way has removed the program together with any output.
+  if (latest.cleanedUp === true && output === undefined) await requireProgram(store, latest);
   return {
     ...summariseChain(table, row, latest),
     output: output?.value.output ?? null,
@@ -65,6 +79,11 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     program,
     usage,
   };
+}
+
+async function requireProgram({ workflow }: HostContext["store"], { runId, programHash }: RunRow): Promise<void> {
+  if ((await workflow.read(workflowKey.program(runId, programHash), z.unknown())) === undefined)
+    throw runNotFound(runId);
 }
 
 /** The outcome is gone, and the first run's own state would be a wrong answer. */

@@ -1,60 +1,134 @@
 /**
- * Deletes finished runs: their journal, program, output, log and idempotency key. Rows in the records bucket remain.
+ * Deletes finished runs with everything that belongs to them: the journal, rows, goals, checkpoints and identities.
  *
- * Invariant: a run's row is marked as pruned last, so a prune that was interrupted is completed by the next one.
+ * Invariants
+ * 1. Whatever names other data is removed after that data, and the run's row last. A prune that was interrupted is
+ *    therefore completed by the next one.
+ * 2. The run's idempotency key stays bound, so that repeating its start cannot run it again.
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { apiRequest } from "../../../shared/broker/api.ts";
+import { isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
+import { removeMatching, removeSubject } from "../../../shared/broker/storage/remove.ts";
+import { type PrunedRun, RetentionCommand } from "../../../shared/protocol/api/retention-contract.ts";
 import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { journalSubject } from "../../../shared/protocol/run/records.ts";
+import { LaunchRow, launchFilter } from "../../../shared/protocol/ledger/agent-rows.ts";
+import {
+  Admission,
+  RUN_RECORD_KINDS,
+  admissionKey,
+  journalSubject,
+  runRecordKey,
+} from "../../../shared/protocol/run/records.ts";
 import { StartRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { HostContext } from "../context.ts";
 import { chainOf } from "../store/chains.ts";
+import type { FinishedRun } from "../store/run-table.ts";
+import type { Bucket } from "../store/store.ts";
 
-const BATCH = 200;
-const CONCURRENCY = 4;
+const BATCH = 100;
+/** Counting the remaining runs stops here, so that a large prune does not read them all for every batch. */
+const MAX_REMAINING = 400;
+const CONCURRENCY = 16;
+/** A purge holds up its stream. */
+const PURGE_CONCURRENCY = 4;
+/** By this age, no host is still trying to start a schedule's tick. */
+const TICK_RETRY_MS = 86_400_000;
 
-/** Deletes one batch, and reports how many more runs are old enough. */
+/** Deletes one batch. `remaining` is a lower bound on how many more runs are old enough, and 0 only if none is. */
 export async function pruneRuns(
   host: HostContext,
   olderThanMs: number,
 ): Promise<{ pruned: number; remaining: number }> {
-  const { table, store } = host;
-  await table.catchUp();
   const cutoff = host.now() - olderThanMs;
-  // `cleanedUp` means that the ended run's steps, agents and identity have been stopped.
-  const rows = table.all();
-  // The first run of a chain holds its idempotency key, and the run at the top of a tree counts its descendants.
-  const needed = new Set(rows.flatMap((row) => (row.cleanedUp === true ? [] : [chainOf(row.runId), row.tree?.root])));
-  const old = rows
-    .filter(({ end, cleanedUp }) => cleanedUp === true && end !== undefined && end.at <= cutoff)
-    .filter(({ runId }) => !needed.has(runId))
-    .toSorted((a, b) => a.createdAt - b.createdAt);
+  const old = await findOldRuns(host, cutoff, BATCH + MAX_REMAINING);
   const batch = old.slice(0, BATCH);
   if (batch.length === 0) return { pruned: 0, remaining: 0 };
-  const connection = await host.connectPruner();
-  const purge = (stream: string, request: object) =>
-    apiRequest(connection.nc, jsApi.streamPurge(stream), "prune a run", request);
+  try {
+    await deleteRuns(host, batch);
+  } catch (error) {
+    if (!isStoreFull(error)) throw error;
+    // Only a purge needs no write. The store may be far above its limit, so purge as much as possible.
+    await host.callProvisioner(RetentionCommand.ReleaseReserve, {});
+    await purgeRuns(host, await findOldRuns(host, cutoff, Infinity));
+    await deleteRuns(host, batch);
+  }
+  const pruned = batch.filter(({ row }) => row !== undefined).length;
+  host.telemetry.pruned(pruned);
+  return { pruned, remaining: old.length - batch.length };
+}
+
+async function findOldRuns({ table }: HostContext, cutoff: number, limit: number): Promise<FinishedRun[]> {
+  await table.catchUp();
+  // The first run of a chain holds its idempotency key, and the run at the top of a tree counts its descendants.
+  const needed = new Set(table.open().flatMap((row) => [chainOf(row.runId), row.tree?.root]));
+  const old: FinishedRun[] = [];
+  for await (const run of table.finished()) {
+    if (run.endedAt > cutoff || needed.has(run.runId)) continue;
+    if (old.push(run) === limit) break;
+  }
+  return old;
+}
+
+async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Promise<void> {
+  const identified = await mapConcurrent(runs, CONCURRENCY, (run) => pruneIdentities(host, run));
+  await host.callProvisioner(RetentionCommand.PruneRuns, { runs: identified });
+  await purgeRuns(host, runs);
+  await mapConcurrent(runs, CONCURRENCY, (run) => removeRows(host, run));
+}
+
+async function pruneIdentities(
+  { store, identities: auth }: HostContext,
+  { runId, endedAt }: FinishedRun,
+): Promise<PrunedRun> {
+  // A restored run has acted as two lifecycles.
+  const admissions = await Promise.all(admissionKeys(runId).map((key) => store.admission.read(key, Admission)));
+  const identities = admissions.flatMap((admission) => admission?.value.identity ?? []);
+  const launches = await Promise.all(identities.map((each) => store.records.list(launchFilter(each), LaunchRow)));
+  const uids = launches
+    .flat()
+    .flatMap(({ value }) => (value.phase === "claimed" ? [] : (value.addr?.lifecycleUid ?? [])));
+  const { agents } = await auth.prune({ runId, agents: uids });
+  return { runId, endedAt, identities, agents };
+}
+
+const admissionKeys = (runId: string): string[] => [admissionKey("admission", runId), admissionKey("restored", runId)];
+
+async function purgeRuns({ store, connectPruner }: HostContext, runs: readonly FinishedRun[]): Promise<void> {
+  const connection = await connectPruner();
+  const purge = (stream: string, filter: string) =>
+    apiRequest(connection.nc, jsApi.streamPurge(stream), "prune a run", { filter });
   const { name: bucket } = store.workflow;
   try {
-    await mapConcurrent(batch, CONCURRENCY, async ({ runId, startId }) => {
-      const start = startId === undefined ? undefined : await store.workflow.read(workflowKey.start(startId), StartRow);
-      // The start row maps an idempotency key to its run. A new run may reuse the key, so purge only to this revision.
-      if (startId !== undefined && start?.value.runId === runId) {
-        await purge(bucketStream(bucket), {
-          filter: kvKey(bucket, workflowKey.start(startId)),
-          seq: start.revision + 1,
-        });
-      }
+    await mapConcurrent(runs, PURGE_CONCURRENCY, async ({ runId }) => {
+      // Readers take a run without its program to be pruned, so that goes first.
+      await purge(bucketStream(bucket), kvKey(bucket, workflowKey.data(runId)));
       // Chunks are compressed copies of parts of the journal, which is in the `wfj` stream.
-      await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.chunks(runId)) });
-      await purge(spaceNames(store.space).wfj, { filter: journalSubject(store.space, runId) });
-      await purge(bucketStream(bucket), { filter: kvKey(bucket, workflowKey.data(runId)) });
-      await table.remove(runId);
+      await purge(bucketStream(bucket), kvKey(bucket, workflowKey.chunks(runId)));
+      await purge(spaceNames(store.space).wfj, journalSubject(store.space, runId));
     });
   } finally {
     await connection.close();
   }
-  return { pruned: batch.length, remaining: old.length - batch.length };
+}
+
+async function removeRows({ store, table, now }: HostContext, { runId, row }: FinishedRun): Promise<void> {
+  const { nc, workflow, records, admission } = store;
+  const remove = ({ name }: Bucket, key: string) => removeSubject(nc, bucketStream(name), kvKey(name, key));
+  const startKey = row?.startId === undefined ? undefined : workflowKey.start(row.startId);
+  const start = startKey === undefined ? undefined : await workflow.read(startKey, StartRow);
+  if (startKey !== undefined && start?.value.runId === runId && start.value.pruned === undefined) {
+    if (row?.schedule !== undefined && row.createdAt < now() - TICK_RETRY_MS) await remove(workflow, startKey);
+    else {
+      await workflow.write(startKey, { ...start.value, pruned: true }, start.revision).catch((error: unknown) => {
+        if (!isConflict(error)) throw error;
+      });
+    }
+  }
+  for (const kind of RUN_RECORD_KINDS) {
+    await removeMatching(nc, bucketStream(records.name), kvKey(records.name, runRecordKey(kind, runId, ">")));
+  }
+  for (const key of admissionKeys(runId)) await remove(admission, key);
+  await table.remove(runId);
 }

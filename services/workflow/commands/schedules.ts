@@ -20,6 +20,7 @@ import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { accessOf } from "./access.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
+import { isOverQuota } from "../../../shared/service/retention.ts";
 
 const MAX_PER_OWNER = 100;
 const WRITE_ATTEMPTS = 8;
@@ -163,7 +164,7 @@ async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Sche
     return { lastRunId: runId, skipped: undefined };
   } catch (thrown) {
     const error = toCotalError(thrown);
-    if (!isRejection(error) && !isConflict(error)) throw error;
+    if (!isRejection(error) && !isConflict(error) && !isOverQuota(error)) throw error;
     host.telemetry.fault("start a scheduled run", error);
     return { skipped: error.message };
   }

@@ -87,7 +87,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   };
   const row: RunRow = { v: 1, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
   try {
-    await createFirstRun(host, row, { ...request, source }, language);
+    await host.withinQuota(starter.owner, () => createFirstRun(host, row, { ...request, source }, language));
     return { ...summariseRun(row), created: true };
   } catch (error) {
     // A concurrent request with the same key may have created the run.
@@ -126,6 +126,10 @@ export function checkInput(input: unknown): void {
 async function bindKey({ store }: HostContext, startId: string, runId: string, fingerprint: string): Promise<string> {
   if (await store.workflow.create(workflowKey.start(startId), { runId, fingerprint })) return runId;
   const bound = (await store.workflow.require(workflowKey.start(startId), StartRow)).value;
+  if (bound.pruned === true) {
+    const message = `the key belongs to run ${bound.runId}, which has already finished and was pruned`;
+    throw notExecuted(ErrorCode.Conflict, message, "to run it again, use a new key");
+  }
   if (bound.fingerprint === fingerprint) return bound.runId;
   throw notExecuted(
     ErrorCode.Conflict,

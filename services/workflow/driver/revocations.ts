@@ -9,7 +9,7 @@ import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./a
 export async function endRevokedRuns(host: HostContext): Promise<void> {
   const validStarters = new Set<string>();
   // A run that was restored from a backup is skipped until it has a new identity.
-  const unfinished = host.table.all().filter(({ end, restored }) => end === undefined && restored !== true);
+  const unfinished = host.table.open().filter(({ end, restored }) => end === undefined && restored !== true);
   for (const row of unfinished) {
     if (validStarters.has(row.starterUid)) continue;
     try {

@@ -82,7 +82,7 @@ export function startScheduler(host: HostContext): Scheduler {
   }
 
   const stopListening = table.onChange(ANY_RUN, schedule);
-  table.all().forEach(schedule);
+  table.open().forEach(schedule);
   return {
     counts: () => ({ loaded: driving.size, queued: queued.size }),
     stop: async () => {

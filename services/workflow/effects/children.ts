@@ -29,6 +29,7 @@ import { chainOf, latestRun } from "../store/chains.ts";
 import { readProgram } from "../store/programs.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep } from "./failures.ts";
+import { isOverQuota } from "../../../shared/service/retention.ts";
 
 const COUNT_ATTEMPTS = 8;
 /** Children that start together would otherwise keep conflicting on the list of descendants. */
@@ -86,8 +87,15 @@ async function startChild(
   const { input, source = (await readProgram(host.store, row)).source } = request.input;
   const name = request.input.source === undefined ? row.name : request.name;
   const parent = { run: row.runId, step: request.key };
-  await createLinkedRun(run, { runId, name, parent, tree }, { program: { source, input } });
-  return undefined;
+  try {
+    await host.withinQuota(run.admission.caller.owner, () =>
+      createLinkedRun(run, { runId, name, parent, tree }, { program: { source, input } }),
+    );
+    return undefined;
+  } catch (error) {
+    if (!isOverQuota(error)) throw error;
+    return failedStep(toCotalError(error), "L4029");
+  }
 }
 
 /** Returns false if the tree is full. Safe to repeat. */

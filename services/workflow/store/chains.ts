@@ -8,19 +8,43 @@ import type { RunTable } from "./run-table.ts";
 
 export const chainOf = (runId: string): string => runId.split("-")[0] ?? runId;
 
+/** Following more links than this is slower than reading all rows. */
+const MAX_LINKS = 64;
+/** Only the newest runs of a chain can be its latest. */
+const CANDIDATES = 16;
+
 /** Returns the latest run of a run's chain, or `undefined` if that has been pruned. */
 export async function latestRun(table: RunTable, runId: string): Promise<RunRow | undefined> {
-  let row = await table.read(runId);
-  if (row !== undefined && row.end?.continuedAs === undefined) return row;
+  const first = await table.read(runId);
+  if (first !== undefined && first.end?.continuedAs === undefined) return first;
+  const found = await follow(table, (await newestOf(table, runId, table.open())) ?? first);
+  return found ?? follow(table, await newestOf(table, runId, table.stored()));
+}
+
+async function newestOf(
+  table: RunTable,
+  runId: string,
+  rows: Iterable<RunRow> | AsyncIterable<RunRow>,
+): Promise<RunRow | undefined> {
   const chain = chainOf(runId);
-  for (const other of table.all()) {
-    if (chainOf(other.runId) !== chain || other.createdAt <= (row?.createdAt ?? -1)) continue;
-    // A run belongs to the chain only once the previous one has ended by naming it.
-    const previous = other.continuedFrom === undefined ? undefined : table.cached(other.continuedFrom);
-    if (previous === undefined ? other.end?.abandoned !== true : previous.end?.continuedAs === other.runId) row = other;
+  let newest: RunRow[] = [];
+  for await (const row of rows) {
+    if (chainOf(row.runId) !== chain) continue;
+    newest = [...newest, row].toSorted((a, b) => b.createdAt - a.createdAt).slice(0, CANDIDATES);
   }
-  row &&= await table.read(row.runId);
-  while (row?.end?.continuedAs !== undefined) row = await table.read(row.end.continuedAs);
+  for (const row of newest) {
+    // A run belongs to the chain only once the previous one has ended by naming it.
+    const previous = row.continuedFrom === undefined ? undefined : await table.read(row.continuedFrom);
+    if (previous === undefined ? row.end?.abandoned !== true : previous.end?.continuedAs === row.runId) return row;
+  }
+  return undefined;
+}
+
+async function follow(table: RunTable, from: RunRow | undefined): Promise<RunRow | undefined> {
+  let row = from && (await table.read(from.runId));
+  for (let links = 0; row?.end?.continuedAs !== undefined; links += 1) {
+    row = links < MAX_LINKS ? await table.read(row.end.continuedAs) : undefined;
+  }
   return row;
 }
 

@@ -1,9 +1,11 @@
 /**
- * This host's copy of every run's row. Listings and scheduling use the copy; changes are decided by compare-and-set.
+ * The rows of runs. This host keeps a copy of those that are open: unfinished, or not yet cleaned up. Scheduling uses
+ * the copy, and changes are decided by compare-and-set. Finished runs are read from the bucket, so they take no memory.
  *
  * Invariant: a cached row is only ever replaced by a later revision.
  */
 import { EventEmitter } from "node:events";
+import { LRUCache } from "lru-cache";
 import { z } from "zod";
 import { retryOnConflict } from "../../../shared/broker/errors.ts";
 import { allRows } from "../../../shared/broker/storage/rows.ts";
@@ -12,18 +14,34 @@ import { parseJson } from "../../../shared/protocol/base/json.ts";
 import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type { Store, Stored } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
+import { removeSubject } from "../../../shared/broker/storage/remove.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { withFastPath } from "../../../shared/protocol/base/hot-schema.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
 
 const UPDATE_ATTEMPTS = 8;
+const PAGE = 500;
+/** Finished rows stay cached for a while, for callers that are waiting for them. */
+const RECENT_ROWS = 256;
+const RECHECKED_ROWS = 100;
 /** Pass this to `onChange` to be notified of changes to every run. */
 export const ANY_RUN = "*";
 
-/** Removing a run replaces its row with a `PrunedRow`, from which other hosts learn to drop their copy. */
+/** Earlier versions replaced the row of a pruned run with a `PrunedRow`. */
 const StoredRow = z.union([RunRow, PrunedRow]);
 const isPruned = (row: object | undefined): row is z.infer<typeof PrunedRow> => row !== undefined && "pruned" in row;
 
+/** A run that has been cleaned up or, without `row`, one of which only a `PrunedRow` is left. */
+export type FinishedRun = { readonly runId: string; readonly endedAt: number; readonly row?: RunRow };
+
 export type RunTable = {
+  /** The row of an open run, or of one that finished or was read recently. */
   readonly cached: (runId: string) => RunRow | undefined;
-  readonly all: () => RunRow[];
+  readonly open: () => RunRow[];
+  /** Reads the finished runs, in the order in which they were stored. */
+  readonly finished: () => AsyncGenerator<FinishedRun>;
+  /** Yields every run once: the open ones, then the finished ones. */
+  readonly stored: () => AsyncGenerator<RunRow>;
   /** The number of runs that have not ended. */
   readonly unfinished: () => number;
   /** Reads the current row from the stream leader. */
@@ -38,7 +56,9 @@ export type RunTable = {
   readonly remove: (runId: string) => Promise<void>;
   /** Reads other hosts' changes. Returns a watch for the next one. */
   readonly catchUp: () => Promise<Watch>;
-  /** Whether the broker has lost a row that this host has seen, as it can in a power cut. */
+  /** Reads some open rows again, in turn. A host that was cut off may have missed that a run ended and was pruned. */
+  readonly recheck: () => Promise<void>;
+  /** Whether the broker has lost a row that this host has seen, as it can in a power cut. Also true if the newest row was pruned. */
   readonly hasRolledBack: () => Promise<boolean>;
   /** Returns a function that removes the listener. */
   readonly onChange: (runId: string, listener: (row: RunRow) => void) => () => void;
@@ -46,59 +66,82 @@ export type RunTable = {
 
 export function createRunTable({ nc, workflow }: Store): RunTable {
   const rows = new Map<string, Stored<RunRow>>();
+  const recent = new LRUCache<string, Stored<RunRow>>({ max: RECENT_ROWS });
+  const cached = (runId: string): Stored<RunRow> | undefined => rows.get(runId) ?? recent.get(runId);
   const unfinished = new Set<string>();
+  let toRecheck: string[] = [];
   const changes = new EventEmitter<Record<string, [RunRow]>>().setMaxListeners(0);
   let readThrough = 0;
   let newest = 0;
 
   const remember = (value: RunRow, revision: number): RunRow => {
-    if (revision <= (rows.get(value.runId)?.revision ?? 0)) return value;
+    if (revision <= (cached(value.runId)?.revision ?? 0)) return value;
     newest = Math.max(newest, revision);
-    rows.set(value.runId, { value, revision });
+    (value.cleanedUp === true ? rows : recent).delete(value.runId);
+    (value.cleanedUp === true ? recent : rows).set(value.runId, { value, revision });
     if (value.end === undefined) unfinished.add(value.runId);
     else unfinished.delete(value.runId);
     for (const event of [value.runId, ANY_RUN]) changes.emit(event, value);
     return value;
   };
-  const forget = (runId: string): void => [rows, unfinished].forEach((index) => index.delete(runId));
+  const forget = (runId: string): void => [rows, recent, unfinished].forEach((index) => index.delete(runId));
   const read = async (runId: string): Promise<Stored<RunRow> | undefined> => {
+    const before = cached(runId);
     const found = await workflow.read(workflowKey.state(runId), StoredRow);
-    if (found === undefined || isPruned(found.value)) return undefined;
-    return { value: remember(found.value, found.revision), revision: found.revision };
+    if (found !== undefined && !isPruned(found.value)) {
+      return { value: remember(found.value, found.revision), revision: found.revision };
+    }
+    // The run may have been created during the read.
+    if (cached(runId) === before) forget(runId);
+    return undefined;
   };
   const write = async (row: RunRow, revision: number): Promise<RunRow> =>
     remember(row, await workflow.write(workflowKey.state(row.runId), row, revision));
 
-  return {
-    cached: (runId) => rows.get(runId)?.value,
-    all: () => Array.from(rows.values(), ({ value }) => value),
+  const table: RunTable = {
+    cached: (runId) => cached(runId)?.value,
+    open: () => Array.from(rows.values(), ({ value }) => value),
+    async *finished() {
+      for await (const { data, timeMs } of allRows(nc, workflow.name, { filter: workflowKey.states, limit: PAGE })) {
+        const row = parseRow(data);
+        if (isPruned(row)) yield { runId: row.pruned, endedAt: timeMs };
+        else if (row?.cleanedUp === true && row.end !== undefined) yield { runId: row.runId, endedAt: row.end.at, row };
+      }
+    },
+    async *stored() {
+      await table.catchUp();
+      const open = new Map(rows);
+      for (const { value } of open.values()) yield value;
+      for await (const { runId, row } of table.finished()) if (row !== undefined && !open.has(runId)) yield row;
+    },
     unfinished: () => unfinished.size,
     read: async (runId) => (await read(runId))?.value,
     create: async (row) => void (await write(row, 0)),
     update: async (runId, change) => {
       // The cached row is usually current, and the compare-and-set detects when it is not.
       // If `change` declines the cached row, no write would detect that, so the row is read from the leader.
-      let cached = rows.get(runId);
+      let copy = rows.get(runId);
       return retryOnConflict(UPDATE_ATTEMPTS, async () => {
-        const found = cached !== undefined && change(cached.value) !== undefined ? cached : await read(runId);
-        cached = undefined;
+        const found = copy !== undefined && change(copy.value) !== undefined ? copy : await read(runId);
+        copy = undefined;
         if (found === undefined) throw runNotFound(runId);
         const fields = change(found.value);
         return fields && write({ ...found.value, ...fields }, found.revision);
       });
     },
-    remove: (runId) =>
-      retryOnConflict(UPDATE_ATTEMPTS, async () => {
-        const found = await read(runId);
-        if (found !== undefined) await workflow.write(workflowKey.state(runId), { pruned: runId }, found.revision);
-        forget(runId);
-      }),
+    remove: async (runId) => {
+      await removeSubject(nc, bucketStream(workflow.name), kvKey(workflow.name, workflowKey.state(runId)));
+      forget(runId);
+    },
+    recheck: async () => {
+      if (toRecheck.length === 0) toRecheck = [...rows.keys()];
+      for (const runId of toRecheck.splice(-RECHECKED_ROWS)) await read(runId);
+    },
     catchUp: async () => {
-      const request = { filter: workflowKey.states, cursor: readThrough + 1, limit: 500 };
-      for await (const { seq, data } of allRows(nc, workflow.name, request)) {
-        // A row that a newer version wrote is left to the hosts that can read it.
-        const row = StoredRow.safeParse(parseJson(data)).data;
-        if (isPruned(row)) forget(row.pruned);
+      const request = { filter: workflowKey.states, cursor: readThrough + 1, limit: PAGE };
+      for await (const { key, seq, data, pruned } of allRows(nc, workflow.name, request)) {
+        const row = parseRow(data);
+        if (pruned === true || isPruned(row)) forget(key.slice(key.indexOf(".") + 1));
         else if (row !== undefined) remember(row, seq);
         readThrough = Math.max(readThrough, seq);
       }
@@ -111,7 +154,11 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
       return () => void changes.off(runId, listener);
     },
   };
+  return table;
 }
+
+/** A row that a newer version wrote is left to the hosts that can read it. */
+const parseRow = (data: Uint8Array) => withFastPath(StoredRow).safeParse(parseJson(data)).data;
 
 /** Resolves with the run's row once it satisfies `isReady`, or with `undefined` after `timeoutMs` or an abort. */
 export function waitForRow(

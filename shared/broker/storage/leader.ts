@@ -7,7 +7,7 @@ import { jsApi } from "../../protocol/base/broker-subjects.ts";
 import { badRequest } from "../../protocol/base/errors.ts";
 import { API_TIMEOUT_MS, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
 import { ApiCode } from "../errors.ts";
-import { parseHeaders } from "./stored-headers.ts";
+import { isPruned, parseHeaders } from "./stored-headers.ts";
 
 const ABSENT = [ApiCode.NoMessageFound, ApiCode.SequenceNotFound];
 
@@ -19,13 +19,15 @@ export type StoredEntry = {
   readonly data: Uint8Array;
 };
 
-/** Reads the last message on a subject. */
+/** Reads the last message on a subject. A subject that has just been pruned has none. */
 export function leaderLast(nc: NatsConnection, stream: string, subject: string): Promise<StoredEntry | undefined> {
   // A wildcard could match another subject's row.
   if (subject.split(".").some((token) => token === "*" || token === ">" || token === "")) {
     return Promise.reject(badRequest("a leader read requires a literal subject"));
   }
-  return leaderRead(nc, stream, { last_by_subj: subject });
+  return leaderRead(nc, stream, { last_by_subj: subject }).then((entry) =>
+    isPruned(entry?.headers) ? undefined : entry,
+  );
 }
 
 export function leaderGet(nc: NatsConnection, stream: string, seq: number): Promise<StoredEntry | undefined> {
@@ -40,6 +42,14 @@ export function leaderNext(
   fromSeq: number,
 ): Promise<StoredEntry | undefined> {
   return leaderRead(nc, stream, { seq: fromSeq, next_by_subj: filter });
+}
+
+/** Yields the messages whose subjects match the filter, with one read each. Skips those that have just been pruned. */
+export async function* leaderEntries(nc: NatsConnection, stream: string, filter: string): AsyncGenerator<StoredEntry> {
+  const after = (seq: number) => leaderNext(nc, stream, filter, seq + 1);
+  for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) {
+    if (!isPruned(entry.headers)) yield entry;
+  }
 }
 
 /** Reads with a raw `STREAM.MSG.GET` request body. */

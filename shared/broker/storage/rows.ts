@@ -10,7 +10,7 @@ import { kvKey, kvKeyOf } from "../../protocol/base/broker-subjects.ts";
 import { bucketStream } from "../../protocol/base/names.ts";
 import { type StoredEntry, leaderNext } from "./leader.ts";
 import { type Page, directPage } from "./pages.ts";
-import { isKvTombstone } from "./stored-headers.ts";
+import { isKvTombstone, isPruned } from "./stored-headers.ts";
 
 export type BucketRow = {
   readonly key: string;
@@ -19,6 +19,8 @@ export type BucketRow = {
   /** `marker` is the KV tombstone of a deleted or expired row. Its data is meaningless. */
   readonly kind: "value" | "marker";
   readonly data: Uint8Array;
+  /** Set on the marker of a row that retention has just removed. */
+  readonly pruned?: true;
 };
 
 export type RowPageRequest = {
@@ -80,5 +82,7 @@ async function leaderPage(
 
 function rowOf(bucket: string, { subject, seq, timeMs, headers, data }: StoredEntry): BucketRow[] {
   const key = kvKeyOf(bucket, subject);
-  return key === undefined ? [] : [{ key, seq, timeMs, kind: isKvTombstone(headers) ? "marker" : "value", data }];
+  if (key === undefined) return [];
+  if (isPruned(headers)) return [{ key, seq, timeMs, kind: "marker", data, pruned: true }];
+  return [{ key, seq, timeMs, kind: isKvTombstone(headers) ? "marker" : "value", data }];
 }

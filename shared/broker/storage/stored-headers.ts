@@ -90,3 +90,8 @@ const isEmpty = (block: MsgHdrs): boolean => block.keys().length === 0;
 export function isKvTombstone(block: MsgHdrs | undefined): boolean {
   return block !== undefined && (block.has(Header.KvOperation) || block.has(Header.MarkerReason));
 }
+
+/** Whether the message is a marker from `remove.ts`. Streams that clients write to reject its TTL header. */
+export function isPruned(block: MsgHdrs | undefined): boolean {
+  return block !== undefined && block.has(Header.Pruned) && block.has(Header.Ttl);
+}

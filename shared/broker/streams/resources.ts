@@ -139,9 +139,11 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
       duplicate_window: SMALLEST_WINDOW_NS,
       adjustable: ["max_age"],
     }),
-    // Facts recorded about endpoint commands. Only the stream's age limit can remove them.
+    // Facts recorded about endpoint commands, one per subject. Retention replaces them (`../storage/remove.ts`).
     stream(names.epf, [patterns.epfAll], {
       discard: "new",
+      max_msgs_per_subject: 1,
+      allow_msg_ttl: true,
       allow_direct: true,
       deny_delete: true,
       deny_purge: true,
@@ -181,7 +183,7 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
 
 /**
  * Buckets keep one value per key and use `discard: new`, as standard KV does, so only a key's previous value is
- * evicted. Rollup is off, and message TTL is off except in `auth`, so delete markers remain.
+ * evicted. Rollup is off, so delete markers remain, except where retention removes rows with a message TTL.
  */
 const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   // Each actor's latest heartbeat, which it writes itself (§6). The roster is read with batched direct gets.
@@ -198,8 +200,8 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   membership: { max_msg_size: MAX_FEED_BYTES, allow_direct: true },
   // The status of role requests (§8.1). A row is removed a day after its request leaves the queue.
   anycast: { max_msg_size: ANYCAST_MAX_BYTES, allow_direct: true },
-  // The endpoint registry and related records, never deleted. Direct gets serve reads that may be stale.
-  records: { allow_direct: true, deny_delete: true, deny_purge: true },
+  // The endpoint registry and related records. Direct gets serve reads that may be stale.
+  records: { allow_direct: true, allow_msg_ttl: true, deny_delete: true, deny_purge: true },
   // The ledger of identities and credentials. The only way to remove a row is a tombstone that has a TTL.
   auth: { allow_msg_ttl: true, deny_delete: true, deny_purge: true },
   // Sessions between a caller and an endpoint (§13.6), unrelated to SDK sessions.
@@ -209,9 +211,9 @@ const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   // One row for each credential handed out under an issuance.
   accepted: { allow_direct: true, deny_delete: true, deny_purge: true },
   // The permissions with which each workflow run was admitted.
-  admission: { deny_delete: true, deny_purge: true },
+  admission: { allow_msg_ttl: true, deny_delete: true, deny_purge: true },
   // The state, programs and results of workflow runs, and their schedules. Pruning purges by subject.
-  workflow: { allow_direct: true, deny_delete: true },
+  workflow: { allow_direct: true, allow_msg_ttl: true, deny_delete: true },
   // The channels that each lifecycle may read.
   acl: { allow_direct: true },
   // Durable channel memberships, which tell fan-out who gets a copy of a post.

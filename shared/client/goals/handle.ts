@@ -116,7 +116,8 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
     status: async () => (await read()).status,
     result: async (options) => {
       const status = await outcome(options);
-      if (status.state === "succeeded") return status.data;
+      // A goal that succeeded has an error only if retention has removed its result.
+      if (status.state === "succeeded" && status.error === undefined) return status.data;
       throw goalFailure(status);
     },
     cancel: async ({ mode } = {}) => GoalStatus.parse(await send(GoalCommand.Cancel, { goalId: id, mode })),

@@ -6,7 +6,7 @@
  * that it finds. If the gate is frozen between the read and the rewrite, the rewrite fails, and the new row is revoked
  * here. If the gate is frozen after the rewrite, the new row is already there to be found.
  */
-import { isConflict, retryOnConflict } from "../../broker/errors.ts";
+import { isConflict, isStoreFull, retryOnConflict } from "../../broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../protocol/base/principals.ts";
 import { CredentialRow, ledgerKey } from "../../protocol/ledger/rows.ts";
@@ -15,6 +15,7 @@ import { notCurrent, gateClosedError } from "../lifecycle/activation.ts";
 import { readGate, readHead } from "../transitions.ts";
 import { readReservation } from "../lifecycle/reservation.ts";
 import { type LedgerStore, readRow } from "../store.ts";
+import { USER_NKEY } from "../../protocol/base/grammar.ts";
 
 export type CredentialEntry = {
   readonly principal: Principal;
@@ -77,7 +78,15 @@ async function recordOnce(store: LedgerStore, entry: CredentialEntry, wrote: { r
   // retirement will find and revoke it anyway.
   wrote.row ||= found === undefined;
   // Rewrite the gate with the same value. This fails if the gate has changed since it was read.
-  await store.cas("auth", gateKey, gate.value, gate.revision);
+  try {
+    await store.cas("auth", gateKey, gate.value, gate.revision);
+  } catch (error) {
+    // A full store must not prevent pruning, which uses a recorded key. Any later freeze finds that key's row anyway.
+    const isRecorded = found !== undefined && !wrote.row && found.value.exp >= entry.expires;
+    if (!isStoreFull(error) || !isRecorded || !USER_NKEY.test(credentialId)) throw error;
+    if ((await readGate(store, lifecycleUid))?.revision === gate.revision) return;
+    throw error;
+  }
   if (headUpdate.kind === "move" && head !== undefined) {
     await store.cas("records", ledgerKey.head(entry.principal), headUpdate.row, head.revision);
   }

@@ -24,6 +24,7 @@ import { POOLS_CLUSTER } from "../pool/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
 import { REMOTE_CLUSTER } from "../remote/remote-contract.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../remote/transfer-contract.ts";
+import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "./retention-contract.ts";
 
 const CLUSTERS = {
   [EndpointName.Provisioner]: [
@@ -35,8 +36,15 @@ const CLUSTERS = {
     HANDLE_CHECK_CLUSTER,
     POOLS_CLUSTER,
     TRANSFER_BUCKET_CLUSTER,
+    RETENTION_CLUSTER,
   ],
-  [EndpointName.Auth]: [AUTH_CLUSTER, SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER],
+  [EndpointName.Auth]: [
+    AUTH_CLUSTER,
+    SERVICE_AUTHORITY_CLUSTER,
+    DELEGATION_CLUSTER,
+    AUTHORITY_CLUSTER,
+    IDENTITY_RETENTION_CLUSTER,
+  ],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
   [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER, TRANSFER_CLUSTER, WORKSPACE_CLUSTER],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],

@@ -42,6 +42,8 @@ export const Header = {
   SourceSubject: "Cotal-Source-Subject",
   SourceSequence: "Cotal-Source-Sequence",
   CopyKind: "Cotal-Copy-Kind",
+  /** Marks the short-lived message that replaces one that retention has removed. */
+  Pruned: "Cotal-Pruned",
   /** A transcript's chunk: the bytes and the chunks uploaded so far, including this one (§8). */
   TransferOffset: "Cotal-Offset",
   TransferChunk: "Cotal-Chunk",

@@ -1,11 +1,11 @@
 /**
  * What is stored about a submission (§13.4, §13.6). Each fact is created once on its own subject, so the first writer
- * wins. Only a goal's status row changes. Times are in epoch milliseconds.
+ * wins. Only a goal's status row changes, until retention prunes the submission. Times are in epoch milliseconds.
  */
 import { z } from "zod";
 import type { GoalStatus } from "../api/goal-shapes.ts";
 import { canonicalDigest } from "../base/canonical.ts";
-import type { CotalError } from "../base/errors.ts";
+import { type CotalError, ErrorCode } from "../base/errors.ts";
 import { dotForm } from "../base/principals.ts";
 import { count } from "../contract/documents.ts";
 import { BodyTarget, EndpointRequest } from "../endpoint/envelope.ts";
@@ -45,11 +45,24 @@ export const AcceptanceFact = z.object({
 });
 export type AcceptanceFact = z.infer<typeof AcceptanceFact>;
 
+/** How accepted work ended, once retention has removed its arguments and result. */
+const Pruned = z.object({
+  state: z.enum(GOAL_STATES),
+  command: z.string(),
+  goalId: z.string().optional(),
+  finishedAt: count,
+  outcomeDigest: z.string().optional(),
+  /** Present until the work's other facts and rows have been removed. */
+  remains: z.object({ route: z.string() }).optional(),
+});
+
+/** With `pruned`, it is the tombstone of accepted work. It has this form because no instance runs a rejection. */
 export const RejectionFact = z.object({
   ...submission,
   decision: z.literal("rejected"),
   error: FactError,
   caller: FactCaller,
+  pruned: Pruned.optional(),
 });
 export type RejectionFact = z.infer<typeof RejectionFact>;
 
@@ -131,14 +144,45 @@ export function resultFact(goalId: string, fingerprint: string, outcome: GoalOut
   return { v: 1, goalId, fingerprint, ...outcome, outcomeDigest: canonicalDigest(outcome), ts };
 }
 
+type End = (Omit<ResultFact, "goalId" | "outcomeDigest"> & { readonly outcomeDigest?: string }) | EffectFact;
+
+export function tombstoneOf(endpoint: string, accepted: AcceptanceFact, end: End): RejectionFact {
+  const { v, id, fingerprint, sourceSeq, ts, caller, route, request } = accepted;
+  const pruned = Pruned.parse({
+    state: goalStatusOf(endpoint, accepted, end).state,
+    command: request.op.command,
+    goalId: request.goalId,
+    finishedAt: end.ts,
+    outcomeDigest: "outcomeDigest" in end ? end.outcomeDigest : undefined,
+    remains: { route },
+  });
+  return {
+    v,
+    id,
+    fingerprint,
+    sourceSeq,
+    ts,
+    caller,
+    decision: "rejected",
+    error: { code: ErrorCode.Expired },
+    pruned,
+  };
+}
+
+/** The status of pruned work has the state in which it ended, `data.evicted` (§13.6), and an error for its result. */
+function prunedStatus({ state, command, goalId, finishedAt }: z.infer<typeof Pruned>) {
+  const ended = `${state} at ${new Date(finishedAt).toISOString()}`;
+  const message = `the request already ended as ${ended}, and retention has removed its result`;
+  const error = { code: ErrorCode.Expired, message, next: "to run it again, submit it with a new id" };
+  return { state, command, goalId, finishedAt, data: { evicted: true }, error };
+}
+
 /** What a caller is shown: the decision, and how the work ended if it has. */
-export function goalStatusOf(
-  endpoint: string,
-  decision: DecisionFact,
-  end?: Omit<ResultFact, "goalId" | "outcomeDigest"> | EffectFact,
-): GoalStatus {
+export function goalStatusOf(endpoint: string, decision: DecisionFact, end?: End): GoalStatus {
   const { id, fingerprint, ts: decidedAt } = decision;
   if (decision.decision === "rejected") {
+    if (decision.pruned !== undefined)
+      return { endpoint, id, fingerprint, decidedAt, ...prunedStatus(decision.pruned) };
     const { code, detail: message = code } = decision.error;
     return { endpoint, id, fingerprint, decidedAt, state: "rejected", error: { code, message } };
   }

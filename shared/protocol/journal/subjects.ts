@@ -100,6 +100,12 @@ export function factFilter(space: string, family: FactTopic["family"], match: Ma
   );
 }
 
+/** Match the facts that end one owner's actions, pool items and other journal commands. */
+export const resultFilters = (space: string, owner: string): string[] =>
+  [`goal.${owner}.*.*.*.result`, `wrk.*.${owner}.>`, `eff.${owner}.>`].map((topic) =>
+    subject(space, "epf", "*", topic),
+  );
+
 export function parseDecisionSubject(text: string): SubmissionRef | undefined {
   const [root, , plane, endpoint = "", family, ...tokens] = splitSubject(text);
   return root === ROOT && plane === "epf" && family === "dec" ? SUBMISSION.read([endpoint, ...tokens]) : undefined;

@@ -114,3 +114,7 @@ export function changeLaunch(row: LaunchRow, change: LaunchChange, by: string, t
 
 export const launchKey = ({ caller: { principal, uid }, goalId, gen }: Omit<SpawnGoal, "args">): string =>
   recordKey("goaleff", { endpoint: EndpointName.Manager, ...principal, uid, goalId, sourceSeq: gen });
+
+/** Matches the launch rows of one caller. */
+export const launchFilter = ({ owner, actor, uid }: Readonly<Record<"owner" | "actor" | "uid", string>>): string =>
+  `goaleff.${EndpointName.Manager}.${owner}.${actor}.${uid}.>`;

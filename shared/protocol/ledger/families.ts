@@ -5,6 +5,7 @@
  * 1. A key's first token is its family. Unknown families are treated as permanent.
  * 2. In a permanent family, such a marker means corruption. Treating it as absence would let a retired gate be deleted
  *    and then recreated. In a prunable family it means that the row is gone.
+ * 3. Retention removes some rows of retired lifecycles from other families too. It leaves no marker for readers.
  */
 import { RECORD_KINDS } from "./record-kinds.ts";
 

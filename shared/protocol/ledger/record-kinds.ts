@@ -23,7 +23,7 @@ type KindDefinition = {
   /** The key tokens after the kind, excluding `spec` or `status`. */
   readonly tokens: readonly TokenName[];
   readonly reader: RecordReader;
-  /** Whether a key may be deleted. If not, a KV delete marker on it means corruption. */
+  /** Whether a key may be deleted. If not, a KV delete marker on it means corruption. Retention leaves no marker. */
   readonly deletable: boolean;
 } & ({ readonly writer: RecordWriter } | { readonly spec: RecordWriter; readonly status: RecordWriter });
 
@@ -89,6 +89,8 @@ export const RECORD_KINDS = Object.freeze({
   services: { tokens: ["owner"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The commands of user-owned services that one lifecycle may call. */
   servicepolicy: { tokens: ["uid"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** The retention and the quotas that the operator has set. */
+  limits: { tokens: ["id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The signatures of one governed trait of a command. */
   trait: { tokens: ["endpoint", "id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** A capability handle with its ancestors (`spec`), and its revocation (`status`). */

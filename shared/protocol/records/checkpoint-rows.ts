@@ -37,6 +37,10 @@ export const CheckpointStatus = z.discriminatedUnion("state", [
 ]);
 export type CheckpointStatus = z.infer<typeof CheckpointStatus>;
 
+/** Replaces the status of a pruned checkpoint, so that its token cannot be used again. `pruned` is how it ended. */
+export const PrunedCheckpoint = z.strictObject({ v, pruned: z.string(), settledAt: count });
+export type PrunedCheckpoint = z.infer<typeof PrunedCheckpoint>;
+
 /** The fact that settles a checkpoint. It names the accepted answer, but never contains it. */
 export const Settlement = z.discriminatedUnion("outcome", [
   z.strictObject({ v, token: id, ts: count, outcome: z.literal("resumed"), answerId: id.optional() }),

@@ -96,7 +96,7 @@ export const RunRow = z.looseObject({
 });
 export type RunRow = z.infer<typeof RunRow>;
 
-/** Replaces the row of a pruned run, so that every host learns of it. */
+/** Earlier versions replaced the row of a pruned run with this. */
 export const PrunedRow = z.object({ pruned: z.string() });
 
 export function summariseRun(row: RunRow): RunSummary {
@@ -144,8 +144,8 @@ export type ProgramRow = z.infer<typeof ProgramRow>;
 export const OutputRow = z.object({ output: z.unknown() });
 export const LogRow = z.object({ lines: z.array(RunLogLine) });
 
-/** Binds a caller's start key to one run and to the digest of what was requested. */
-export const StartRow = z.object({ runId: z.string(), fingerprint: z.string() });
+/** Binds a caller's start key to one run and to the digest of what was requested. It outlives the run. */
+export const StartRow = z.object({ runId: z.string(), fingerprint: z.string(), pruned: z.literal(true).optional() });
 
 export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, starterUid: z.string() });
 export type ScheduleRow = z.infer<typeof ScheduleRow>;

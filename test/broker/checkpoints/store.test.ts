@@ -30,6 +30,7 @@ import {
 } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
+import { CotalError } from "../../../shared/protocol/base/errors.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 const names = spaceNames("main");
@@ -210,4 +211,20 @@ test("W136A.11 a schedule outlives the stream's max_age, and is restored after a
   expect(await timer(far, "armed")).toBeDefined();
   await runReconciler(at(far.deadline + 60_000));
   expect((await current(far)).state).toBe("expired");
+});
+
+test("the loser of two simultaneous answers gets a conflict, even before the winner's can be read", async () => {
+  const spec = specOf("contested");
+  await createCheckpoint(context, spec);
+  // In a cluster, the leader rejects a write that conflicts with one that it has not applied yet.
+  const create: ResumeContext["writer"]["create"] = (stream, ...rest) =>
+    stream === names.epf
+      ? Promise.reject(new CotalError("conflict", "conflict"))
+      : context.writer.create(stream, ...rest);
+  const losing = resumeCheckpoint({ ...context, writer: { ...context.writer, create } }, spec, holder, {});
+  await expect(losing).rejects.toMatchObject({
+    code: "conflict",
+    message: "the checkpoint was answered or cancelled at the same time",
+  });
+  await expect(resumeCheckpoint(at(spec.deadline), spec, holder, {})).rejects.toMatchObject({ code: "expired" });
 });

@@ -38,6 +38,7 @@ import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-con
 import { POOLS_CLUSTER } from "../../../shared/protocol/pool/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../../shared/protocol/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../../shared/protocol/remote/transfer-contract.ts";
+import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../../shared/protocol/api/retention-contract.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -151,8 +152,15 @@ describe("requests", () => {
       HANDLE_CHECK_CLUSTER,
       POOLS_CLUSTER,
       TRANSFER_BUCKET_CLUSTER,
+      RETENTION_CLUSTER,
     );
-    addBuiltinEndpoint("auth", SERVICE_AUTHORITY_CLUSTER, DELEGATION_CLUSTER, AUTHORITY_CLUSTER);
+    addBuiltinEndpoint(
+      "auth",
+      SERVICE_AUTHORITY_CLUSTER,
+      DELEGATION_CLUSTER,
+      AUTHORITY_CLUSTER,
+      IDENTITY_RETENTION_CLUSTER,
+    );
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

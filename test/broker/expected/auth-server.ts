@@ -40,6 +40,7 @@ const COMMANDS = [
   "run-admit",
   "run-login",
   "run-retire",
+  "run-identity-prune",
   "session-signer",
   "session-open",
   "session-close",

@@ -1,4 +1,4 @@
-/** Decides on submissions, stores goals' results and runs work pools, and writes no other fact or record. */
+/** Decides on submissions, stores and prunes their results and runs work pools, and writes no other fact or record. */
 import { type Expected, type Who, pub, sub } from "./kit.ts";
 
 export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who): Expected[] {
@@ -31,6 +31,9 @@ export function canonicalizer({ space: s, connId, uid, elsewhere, epoch }: Who):
     ...pub(...read.map((stream) => `$JS.API.STREAM.MSG.GET.${stream}_${s}`)),
     ...pub(...["dec", "quar", "goal", "eff", "wrk", "receipt"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
     ...records("goal.*.*.*.*.*.status", "oblig.*.*.*.*.*.*", "lease.*.*.*.*.*.*.status", "reserved.*.*"),
+    // For pruning.
+    ...pub(`$JS.API.DIRECT.GET.EPF_${s}`, `$JS.API.STREAM.MSG.DELETE.EPJ_${s}`),
+    ...records("goaleff.*.*.*.*.*.*"),
   ];
   return [
     { account: "front", must: front, deny: [], mustNot },

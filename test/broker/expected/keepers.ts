@@ -83,6 +83,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "trait.*.*",
             "services.*",
             "servicepolicy.*",
+            "limits.*",
           ].map((key) => kv("records", key)),
         ),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),

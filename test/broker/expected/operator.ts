@@ -30,6 +30,7 @@ export function operator(who: Who): Expected[] {
           "limits-show",
           "limits-set",
           "limits-preview",
+          "work-limits",
           "groups-set",
           "check",
           "channel-purge",

@@ -29,6 +29,8 @@ const COMMANDS = [
   "anchors",
   "pools",
   "transfer-bucket",
+  "run-data-prune",
+  "reserve-release",
   "handle-check",
   "traits",
   "trait-add",
@@ -49,6 +51,7 @@ const DESK = [
   "limits-show",
   "limits-set",
   "limits-preview",
+  "work-limits",
   "groups-set",
   "check",
   "endpoint-assign",
@@ -196,6 +199,8 @@ function inStore(who: Who): Expected {
       ...pub(`$JS.API.CONSUMER.CREATE.CHAT_${s}.*.cotal.${s}.chat.>`),
       ...read.flatMap((stream) => pub(`$JS.API.STREAM.MSG.GET.${stream}`, `$JS.API.DIRECT.GET.${stream}`)),
       ...pub(`$KV.cotal_channels_${s}.>`, `$KV.cotal_leases_${s}.>`),
+      // Releases the storage reserve.
+      ...pub(`$JS.API.STREAM.MSG.DELETE.${bucket("leases")}`),
       // The only records it writes: contracts, service records and governance heads.
       ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`),
       ...pub(`$KV.cotal_records_${s}.svc.*.*.spec`, `$KV.cotal_records_${s}.svc.*.*.status`),
@@ -235,9 +240,10 @@ function inStore(who: Who): Expected {
       ...["CHAT", "DM", "TASK", "DLV", "KV_cotal_presence"].flatMap((stream) =>
         pub(`$JS.API.STREAM.MSG.GET.${stream}_${s}`, `$JS.API.DIRECT.GET.${stream}_${s}`),
       ),
-      ...streams.flatMap((stream) =>
-        pub(`$JS.API.STREAM.DELETE.${stream}`, `$JS.API.STREAM.PURGE.${stream}`, `$JS.API.STREAM.MSG.DELETE.${stream}`),
-      ),
+      ...streams.flatMap((stream) => pub(`$JS.API.STREAM.DELETE.${stream}`, `$JS.API.STREAM.PURGE.${stream}`)),
+      ...streams
+        .filter((stream) => stream !== bucket("leases"))
+        .flatMap((stream) => pub(`$JS.API.STREAM.MSG.DELETE.${stream}`)),
       ...streams
         .filter((stream) => !["CHAT", "DM", "DLV"].includes(stream.slice(0, -s.length - 1)))
         .flatMap((stream) => pub(`$JS.API.STREAM.UPDATE.${stream}`)),

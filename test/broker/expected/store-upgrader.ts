@@ -1,16 +1,17 @@
-/** Inspects and updates only the ledger stream's configuration. */
+/** Inspects and updates only the configuration of the streams whose rows and facts can be pruned. */
 import { type Expected, type Who, allStreams, pub, sub } from "./kit.ts";
 
 export function storeUpgrader(who: Who): Expected[] {
   const { space: s, elsewhere } = who;
   const ledger = `KV_cotal_auth_${s}`;
-  const others = allStreams(s).filter((stream) => stream !== ledger);
+  const upgraded = [ledger, `EPF_${s}`, ...["records", "admission", "workflow"].map((name) => `KV_cotal_${name}_${s}`)];
+  const others = allStreams(s).filter((stream) => !upgraded.includes(stream));
   return [
     {
       account: "store",
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
-        ...pub(`$JS.API.STREAM.INFO.${ledger}`, `$JS.API.STREAM.UPDATE.${ledger}`),
+        ...upgraded.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.UPDATE.${stream}`)),
       ],
       deny: [],
       mustNot: [

@@ -36,8 +36,8 @@ export function workflowFront(who: Who): Expected {
       `cotal.${s}.ep.reply.workflow.${uid}.${epoch}.*.*.*.*`,
       `cotal.${s}.ep.v1.reply.workflow.${uid}.${epoch}.*.*.*.*.*`,
     ),
-    ...calls(who, "register", "checkpoint"),
-    ...callsOf("auth", who, "run-admit", "run-login", "run-retire"),
+    ...calls(who, "register", "checkpoint", "run-data-prune", "reserve-release"),
+    ...callsOf("auth", who, "run-admit", "run-login", "run-retire", "run-identity-prune"),
   ];
   return { account: "front", must, deny: callerDeny(who), mustNot: never(who) };
 }

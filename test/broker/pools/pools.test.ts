@@ -15,9 +15,13 @@ import { type TestSpace, startSpace } from "../../support/space.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
+import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
+import { RETENTION_CLUSTER } from "../../../shared/protocol/api/retention-contract.ts";
+import { connectStoreObserver } from "../../support/store-observer.ts";
+import { storedSubjects } from "../../support/stored-work.ts";
 
 const POOLS = [
-  ...["shared", "large", "manual", "edited", "corrupt"].map((name) => textPool(name, { leaseMs: 600_000 })),
+  ...["shared", "large", "manual", "edited", "corrupt", "pruned"].map((name) => textPool(name, { leaseMs: 600_000 })),
   textPool("short", { leaseMs: 1000, maxAttempts: 2 }),
   textPool("renewed", { leaseMs: 8000 }),
   textPool("small", { capacity: 5 }),
@@ -218,5 +222,24 @@ test("PC.01 a virtual endpoint has only pools, and a revision can change their c
   await submit("small", "");
   const filter = "svc.com_example_pools.*.spec";
   const specs = await collect(allRows(await space.store(), "cotal_records_main", { filter, limit: 9 }));
-  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 54 } });
+  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 60 } });
+});
+
+test("retention removes a finished item's result and lease, and its id does not run again", async () => {
+  addBuiltinEndpoint("provisioner", RETENTION_CLUSTER);
+  const started: string[] = [];
+  await work(ann, "pruned", async (text) => String(started.push(text)));
+  const goal = await submit("pruned", "first", "pruned");
+  await goal.result();
+  await space.call("work-limits", { retentionSeconds: 1 });
+  onTestFinished(async () => void (await space.call("work-limits", { retentionSeconds: null })));
+  await expect.poll(() => goal.status(), POLL).toMatchObject({ state: "succeeded", data: { evicted: true } });
+  const store = await connectStoreObserver(space.state, space.url);
+  onTestFinished(store.close);
+  const left = async () => (await storedSubjects(store.nc)).filter((subject) => /\.pruned\.u_/.test(subject));
+  await expect.poll(left, POLL).toEqual([]);
+
+  await submit("pruned", "first", "pruned");
+  await (await submit("pruned", "second")).result();
+  expect(started).toEqual(["first", "second"]);
 });

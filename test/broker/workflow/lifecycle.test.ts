@@ -18,12 +18,17 @@ const crash = (): Promise<never> => Promise.reject(new Error("crashed"));
 /** Runs whose name is `crashing` lose their driver after every append. */
 const isCrashing = (runId: string): boolean => host.table.cached(runId)?.name === "crashing";
 
+const seen = new Set<string>();
+/** The runs that have not been pruned, oldest first. There are few enough for the host to cache the finished ones. */
+const seenRuns = () => [...seen].flatMap((runId) => host.table.cached(runId) ?? []);
+
 beforeAll(async () => {
   space = await startWorkflowSpace();
   ({ host } = await space.openHost({
     wrapJournal: (writer, runId) => (isCrashing(runId) ? crashAtEachAppend(writer, "after", crash) : writer),
   }));
   host.table.onChange("*", ({ runId, retry, wake }) => {
+    seen.add(runId);
     if (!retry?.error.message.includes("crashed") || wake === undefined) return;
     host.table.update(runId, () => ({ wake: undefined, retry: undefined })).catch(() => undefined);
   });
@@ -52,7 +57,7 @@ async function sendAtGate(runId: string, channel: string, ...texts: string[]): P
   await send(channel, ...texts);
   await space.runs.answer(runId);
 }
-const childrenOf = (runId: string) => host.table.all().filter(({ parent }) => parent?.run === runId);
+const childrenOf = (runId: string) => seenRuns().filter(({ parent }) => parent?.run === runId);
 const firstChild = async (runId: string): Promise<string> => {
   await until("the child exists", () => childrenOf(runId).length > 0);
   return childrenOf(runId)[0]!.runId;
@@ -248,7 +253,7 @@ describe("a child run", () => {
 
 describe("a run that continues", () => {
   const LOOP = `if ((cotal.input ?? 0) < 2) { cotal.continueAsNew(cotal.input + 1); } ${GATE} cotal.output("end");`;
-  const chainOf = (runId: string) => host.table.all().filter((row) => row.runId.startsWith(runId));
+  const chainOf = (runId: string) => seenRuns().filter((row) => row.runId.startsWith(runId));
   const untilLast = async (runId: string): Promise<string> => {
     await until("the third run exists", () => chainOf(runId).length === 3);
     const last = chainOf(runId)[2]!.runId;

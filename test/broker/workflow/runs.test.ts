@@ -309,7 +309,7 @@ describe("changing a run", () => {
     expect(await space.runs.schedules()).toEqual([]);
   });
 
-  test("the operator prunes finished runs only, which frees their keys", async () => {
+  test("the operator prunes finished runs only, and their keys cannot start them again", async () => {
     const args = { source: 'await sleep("1ms");', key: "pruned", name: "pruned.js" };
     const [{ runId }, sleeping] = [await space.runs.start(args), await space.start('await sleep("1h");')];
     await space.untilState(runId, "completed");
@@ -318,7 +318,7 @@ describe("changing a run", () => {
     await space.plane.json("run", "prune", "--older-than", "0s");
     expect((await space.runs.list({ name: "pruned" })).total).toBe(0);
     expect((await readJournal(first.host.store, runId)).high).toBe(-1);
-    expect((await space.runs.start(args)).created).toBe(true);
+    await expect(space.runs.start(args)).rejects.toThrow(`run ${runId}, which has already finished and was pruned`);
     await space.untilState(sleeping, "waiting");
   });
 });

@@ -39,7 +39,18 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
     },
   ],
   ["EPJ_team", ["cotal.team.epj.>"], { discard: "new", duplicate_window: 100e6, max_age: 7 * 86_400e9 }],
-  ["EPF_team", ["cotal.team.epf.>"], { discard: "new", allow_direct: true, deny_delete: true, deny_purge: true }],
+  [
+    "EPF_team",
+    ["cotal.team.epf.>"],
+    {
+      discard: "new",
+      max_msgs_per_subject: 1,
+      allow_msg_ttl: true,
+      allow_direct: true,
+      deny_delete: true,
+      deny_purge: true,
+    },
+  ],
   ["EPE_team", ["cotal.team.epe.>"], { discard: "old", max_age: 7 * 86400e9 }],
   ["EPR_team", ["cotal.team.epr.>"], { discard: "new", max_age: 86_400e9 }],
   ["EPT_REQ_team", ["cotal.team.ept.*.*.*.*.schedule"], { discard: "new" }],
@@ -127,7 +138,7 @@ describe("PH.02 stream configuration", () => {
     expect(all.map(({ name }) => name).toSorted()).toEqual([...streams, ...buckets].toSorted());
   });
 
-  test("W8.18: buckets are file-backed with history 1 and no reservation or rollup; only one has a marker TTL", () => {
+  test("W8.18: buckets are file-backed with history 1 and no reservation or rollup; only prunable ones allow a TTL", () => {
     const buckets = all.filter(({ name }) => name.startsWith("KV_"));
     expect(buckets).toHaveLength(14);
     for (const bucket of buckets) {
@@ -138,7 +149,7 @@ describe("PH.02 stream configuration", () => {
         storage: "file",
         max_bytes: -1,
         allow_rollup_hdrs: false,
-        allow_msg_ttl: bucket.name === "KV_cotal_auth_team",
+        allow_msg_ttl: /^KV_cotal_(?:auth|records|admission|workflow)_team$/.test(bucket.name),
         adjustable: [],
       });
     }
@@ -173,19 +184,21 @@ describe("PH.02 stream configuration", () => {
     );
   });
 
-  test("PH.02: only DLV, EPT, SRV and the auth bucket, which clients cannot publish to, allow headers with side effects", () => {
+  test("PH.02: only streams that clients cannot publish to allow headers with side effects", () => {
     const loose = all
       .filter((spec) => spec.allow_rollup_hdrs || spec.allow_msg_ttl || spec.allow_msg_schedules || spec.allow_atomic)
       .map(({ name }) => name);
-    expect(loose).toEqual(["DLV_team", "EPT_team", "SRV_team", "KV_cotal_auth_team"]);
+    expect(loose).toEqual([
+      "DLV_team",
+      "EPF_team",
+      "EPT_team",
+      "SRV_team",
+      ...["records", "auth", "admission", "workflow"].map((b) => `KV_cotal_${b}_team`),
+    ]);
   });
 
-  test("PH.03 PH.05: protected rows and facts are removed only by age, not eviction, TTL, rollup, purge or delete", () => {
-    const kept = [
-      "EPC_team",
-      "EPF_team",
-      ...["issued", "accepted", "admission", "records"].map((b) => `KV_cotal_${b}_team`),
-    ];
+  test("PH.03 PH.05: protected rows and facts are removed only by age or pruning, not eviction, rollup, purge or delete", () => {
+    const kept = ["EPC_team", ...["issued", "accepted"].map((b) => `KV_cotal_${b}_team`)];
     const never = {
       max_age: 0,
       max_msgs: -1,
@@ -196,8 +209,10 @@ describe("PH.02 stream configuration", () => {
       deny_purge: true,
     };
     for (const name of kept) expect(named(name)).toMatchObject({ ...never, deny_delete: true });
-    // Pruned rows in this bucket leave a marker with a TTL.
-    expect(named("KV_cotal_auth_team")).toMatchObject({ ...never, deny_delete: true, allow_msg_ttl: true });
+    // Pruning replaces a message in these streams with a marker that has a TTL.
+    for (const name of ["EPF_team", ...["auth", "admission", "records"].map((b) => `KV_cotal_${b}_team`)]) {
+      expect(named(name)).toMatchObject({ ...never, deny_delete: true, allow_msg_ttl: true, max_msgs_per_subject: 1 });
+    }
   });
 
   test("W8.02: the operator can set history limits, but only the age of a protected stream", () => {

@@ -370,6 +370,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "limits-show",
           "limits-set",
           "limits-preview",
+          "work-limits",
           "groups-set",
           "check",
           "channel-purge",
@@ -574,12 +575,14 @@ describe("the daemons' profiles", () => {
         name !== "space-restorer" && /STREAM\.(DELETE|PURGE|MSG\.DELETE)|^\$JS\.API\.STREAM\.>/.test(row.subject),
     );
     expect(destructive.map(({ name, row }) => `${name} ${row.op} ${row.subject}`).toSorted()).toEqual([
+      "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPJ_main",
       "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPW_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",
       "membership-rw pub $JS.API.STREAM.MSG.DELETE.KV_cotal_membership_main",
+      "provisioner pub $JS.API.STREAM.MSG.DELETE.KV_cotal_leases_main",
       "run-pruner pub $JS.API.STREAM.PURGE.KV_cotal_workflow_main",
       "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",

@@ -1,0 +1,50 @@
+/**
+ * Prunes checkpoints that have ended, with their answers.
+ *
+ * Invariants
+ * 1. The status goes first, so that no reader finds a part of a checkpoint. The spec goes last, so that the next pass
+ *    completes an interrupted one.
+ * 2. A custom endpoint chooses its own tokens, and may use one again. Its status is therefore replaced by a tombstone.
+ *    The built-in endpoints use a token only for as long as its run or request lasts.
+ */
+import { z } from "zod";
+import { type StoredEntry, leaderLast } from "../../../shared/broker/storage/leader.ts";
+import { removeEntry, removeMatching, removeSubject } from "../../../shared/broker/storage/remove.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { endpointToken, isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
+import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import {
+  type CheckpointSpec,
+  CheckpointStatus,
+  PrunedCheckpoint,
+  settlementSubject,
+} from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { type CheckpointStore, writeRow } from "../checkpoints/store.ts";
+
+/** `entry` is the stored `spec`. Returns whether this call pruned the checkpoint. */
+export async function pruneCheckpoint(
+  context: CheckpointStore,
+  entry: StoredEntry,
+  spec: CheckpointSpec,
+  cutoff: number,
+): Promise<boolean> {
+  const { store, names, space } = context;
+  const { records: bucket } = names.bucket;
+  const [records, statusKey] = [bucketStream(bucket), recordKey("cp", spec, "status")];
+  const stored = await leaderLast(store, records, kvKey(bucket, statusKey));
+  const status = stored && z.union([CheckpointStatus, PrunedCheckpoint]).safeParse(parseJson(stored.data)).data;
+  if (stored !== undefined && status === undefined) return false;
+  const isComplete = stored !== undefined && status !== undefined && "state" in status;
+  if (isComplete) {
+    if (status.state === "waiting" || status.settledAt > cutoff) return false;
+    const tombstone: PrunedCheckpoint = { v: 1, pruned: status.state, settledAt: status.settledAt };
+    if (isCoreEndpoint(spec.endpoint)) await removeEntry(store, records, stored);
+    else if ((await writeRow(context, statusKey, tombstone, stored.seq)) === undefined) return false;
+  }
+  await removeMatching(store, records, kvKey(bucket, `answer.${endpointToken(spec.endpoint)}.${spec.token}.*`));
+  await removeSubject(store, names.epf, settlementSubject(space, spec));
+  await removeEntry(store, records, entry);
+  return isComplete;
+}

@@ -1,0 +1,191 @@
+/** Stores the limits on work, prunes what has outlived the retention, and prunes what belongs to pruned runs. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { LRUCache } from "lru-cache";
+import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
+import { type StoredEntry, leaderEntries } from "../../../shared/broker/storage/leader.ts";
+import { type Page, directPage } from "../../../shared/broker/storage/pages.ts";
+import { removeEntry } from "../../../shared/broker/storage/remove.ts";
+import { isPruned } from "../../../shared/broker/storage/stored-headers.ts";
+import { createWriter } from "../../../shared/broker/storage/write.ts";
+import {
+  NO_WORK_LIMITS,
+  type PrunedRun,
+  RETENTION_CLUSTER,
+  RetentionCommand,
+  WORK_LIMITS_KEY,
+  WorkLimits,
+  type WorkLimitsChange,
+} from "../../../shared/protocol/api/retention-contract.ts";
+import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { samePrincipal } from "../../../shared/protocol/base/principals.ts";
+import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { EndpointName, isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
+import { factFilter } from "../../../shared/protocol/journal/subjects.ts";
+import { launchFilter } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { CheckpointSpec } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { runRecordKey } from "../../../shared/protocol/run/records.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { readWorkLimits, sweepUntilStopped } from "../../../shared/service/retention.ts";
+import type { CheckpointStore } from "../checkpoints/store.ts";
+import type { SpaceContext } from "../context.ts";
+import type { Journal } from "../journal/context.ts";
+import { pruneCheckpoint } from "./checkpoints.ts";
+import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
+import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";
+
+const CONCURRENCY = 16;
+const PAGE = 256;
+
+/** `state` has the connection that may write checkpoints and the limits. */
+type Pruner = { readonly journal: Journal; readonly state: CheckpointStore; readonly stopping: AbortSignal };
+
+export function startRetention(
+  context: SpaceContext,
+  journal: Journal,
+  stateStore: NatsConnection,
+  stopping: AbortSignal,
+): HandlerTable {
+  const state = { ...context, store: stateStore, writer: createWriter({ nc: stateStore }) };
+  const pruner = { journal, state, stopping };
+  const { onFault } = journal.hooks;
+  void refillUntilStopped(context, onFault, stopping);
+  void sweepUntilStopped(
+    {
+      retentionSeconds: async () => (await readWorkLimits(stateStore, context.space)).retentionSeconds,
+      sweep: (retentionMs) => withReserve(context, () => sweep(pruner, context.now() - retentionMs)),
+      onFault,
+    },
+    stopping,
+  );
+  const assertWorkflowHost = ({ principal }: Caller): void => {
+    if (samePrincipal(principal, context.daemon(EndpointName.Workflow))) return;
+    throw notExecuted(ErrorCode.PermissionDenied, "only the workflow host may send this", "use cotal run prune");
+  };
+  return handlersOf(RETENTION_CLUSTER, {
+    [RetentionCommand.Limits]: (change) => withReserve(context, () => changeLimits(state, change)),
+    [RetentionCommand.PruneRuns]: async ({ runs }, { caller }) => {
+      assertWorkflowHost(caller);
+      await pruneRunData(pruner, runs);
+      return {};
+    },
+    [RetentionCommand.ReleaseReserve]: async (_, { caller }) => {
+      assertWorkflowHost(caller);
+      await releaseReserve(context);
+      return {};
+    },
+  });
+}
+
+async function changeLimits(state: CheckpointStore, change: WorkLimitsChange): Promise<WorkLimits> {
+  const { store, writer, names, space } = state;
+  if (Object.keys(change).length > 0) {
+    await changeJson(store, writer, { bucket: names.bucket.records, key: WORK_LIMITS_KEY }, (current) =>
+      WorkLimits.parse({ ...WorkLimits.parse(current ?? NO_WORK_LIMITS), ...change }),
+    );
+  }
+  return readWorkLimits(store, space);
+}
+
+function startPass(journal: Journal, cutoff: number): Pass {
+  const retired = new LRUCache<string, Promise<boolean>>({
+    max: 10_000,
+    memoMethod: (uid) => hasFrontier(journal, uid),
+  });
+  return { journal, cutoff, isRetired: (uid) => retired.memo(uid), openSince: new Map() };
+}
+
+/** Prunes everything that ended at or before `cutoff`. */
+async function sweep(pruner: Pruner, cutoff: number): Promise<void> {
+  const { journal } = pruner;
+  const { store, names, space } = journal;
+  const pass = startPass(journal, cutoff);
+  const scanFacts = (family: "dec" | "quar", visit: (entry: StoredEntry) => Promise<void>) =>
+    scan(pruner, { nc: store, stream: names.epf, filter: factFilter(space, family), cutoff }, visit);
+  await scanFacts("dec", (entry) => pruneDecision(pass, entry));
+  await scanFacts("quar", (entry) => removeEntry(store, names.epf, entry));
+  await scanRecords(pruner, recordFilter("goaleff"), cutoff, (entry) => pruneLaunch(pass, entry));
+  await pruneCheckpoints(pruner, cutoff, async ({ endpoint, approval, createdAt }) => {
+    // An action that starts again after a crash reads the answers that it has already received.
+    if (!isCoreEndpoint(endpoint)) return createdAt < (pass.openSince.get(endpoint) ?? Infinity);
+    const runId = endpoint === EndpointName.Workflow ? /^run ([\w-]+)$/.exec(approval?.source ?? "")?.[1] : undefined;
+    // A run's checkpoints go with the run.
+    return runId === undefined || (await journal.readRecord(runRecordKey("run", runId, "spec"))) === undefined;
+  });
+}
+
+async function pruneRunData(pruner: Pruner, runs: readonly PrunedRun[]): Promise<void> {
+  const { store, names, space } = pruner.journal;
+  const { records } = names.bucket;
+  const pass = startPass(pruner.journal, Infinity);
+  const identities = runs.flatMap((run) => run.identities);
+  await mapConcurrent(identities, CONCURRENCY, async (submitter) => {
+    if (!(await pass.isRetired(submitter.uid))) return;
+    for await (const entry of leaderEntries(store, names.epf, factFilter(space, "dec", { submitter }))) {
+      await pruneDecision(pass, entry);
+    }
+    for await (const entry of leaderEntries(store, bucketStream(records), kvKey(records, launchFilter(submitter)))) {
+      await pruneLaunch(pass, entry);
+    }
+  });
+  // An approval names its run or agent as its source. A later agent may have the same name.
+  const lastCreation = new Map<string, number>();
+  for (const {
+    runId,
+    endedAt,
+    identities: [identity],
+    agents,
+  } of runs) {
+    lastCreation.set(`${EndpointName.Workflow} ${identity?.owner} run ${runId}`, Infinity);
+    for (const name of agents) lastCreation.set(`${EndpointName.Manager} ${identity?.owner} agent ${name}`, endedAt);
+  }
+  await pruneCheckpoints(
+    pruner,
+    Infinity,
+    ({ endpoint, approval, createdAt }) =>
+      createdAt <= (lastCreation.get(`${endpoint} ${approval?.owner} ${approval?.source}`) ?? -1),
+  );
+}
+
+function pruneCheckpoints(
+  pruner: Pruner,
+  cutoff: number,
+  isUnused: (spec: CheckpointSpec) => boolean | Promise<boolean>,
+): Promise<void> {
+  return scanRecords(pruner, recordFilter("cp", "spec"), cutoff, async (entry) => {
+    const spec = CheckpointSpec.safeParse(parseJson(entry.data)).data;
+    if (spec === undefined || !(await isUnused(spec))) return;
+    if (await pruneCheckpoint(pruner.state, entry, spec, cutoff)) pruner.journal.hooks.onPruned("checkpoint");
+  });
+}
+
+function scanRecords(pruner: Pruner, keys: string, cutoff: number, visit: (entry: StoredEntry) => Promise<void>) {
+  const { store: nc, names } = pruner.state;
+  const { records } = names.bucket;
+  return scan(pruner, { nc, stream: bucketStream(records), filter: kvKey(records, keys), cutoff }, visit);
+}
+
+type Range = { readonly nc: NatsConnection; readonly stream: string; readonly filter: string; readonly cutoff: number };
+
+/** Visits the messages that were stored at or before the cutoff. They may be stale, which a compare-and-set detects. */
+async function scan(
+  { stopping }: Pruner,
+  { nc, stream, filter, cutoff }: Range,
+  visit: (entry: StoredEntry) => Promise<void>,
+): Promise<void> {
+  for (let fromSeq: number | undefined = 1; fromSeq !== undefined;) {
+    stopping.throwIfAborted();
+    const { messages, nextSeq }: Page = await directPage(nc, stream, { filter, fromSeq, batch: PAGE });
+    const old = messages.filter(({ timeMs }) => timeMs <= cutoff);
+    await mapConcurrent(
+      old.filter(({ headers }) => !isPruned(headers)),
+      CONCURRENCY,
+      visit,
+    );
+    fromSeq = old.length < messages.length ? undefined : nextSeq;
+  }
+}
