@@ -1,4 +1,4 @@
-/** Language 2 on a real space. */
+/** Language 2 and `once` on a real space. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { agentsOf } from "../../../shared/client/agents/agents.ts";
 import { readJournal } from "../../../services/workflow/store/journal-reader.ts";
@@ -86,4 +86,25 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
   expect(await space.runs.result(runId)).toMatchObject({
     output: [["L4006", "ask-deadline"], ["L4000", "handler-fault"], "expired", "lapsed"],
   });
+});
+
+test("after a restart, a person gives the result of an ask inside once", async () => {
+  const runId = await space.start(`
+    const coder = await spawn("coder");
+    await checkpoint("go", "Go?");
+    cotal.output(await once(() => ask(coder, { name: "pay", schema: { n: "number" } }), { name: "o" }));`);
+  const agents = async () => (await agentsOf(space.session).list({ run: runId, ended: true })).agents;
+  const isHeld = async () => (await space.runs.steps(runId)).steps.some(({ held }) => held === true);
+  await space.untilPending(runId, "go");
+  // A scripted agent would answer at once.
+  await agentsOf(space.session).control((await agents())[0] ?? "", "pause");
+  await space.runs.answer(runId);
+  await space.untilPending(runId, "pay");
+  expect(await isHeld()).toBe(false);
+  await opened.close();
+  opened = await space.openHost();
+  await until("a person is asked", () => isHeld().catch(() => false), 60_000);
+  await space.runs.answer(runId, { step: "pay", value: { n: 7 } });
+  expect(await space.runs.result(runId)).toMatchObject({ state: "completed", output: { n: 7 } });
+  expect((await agents())[0]?.turns).toBe(0);
 });
