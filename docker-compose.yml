@@ -6,7 +6,8 @@
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
 #   workflow        the host of workflow runs
-#   proxy           one host port each for the loopback exchange and the gateway, however many instances they have
+#   proxy           one host port each for the loopback exchange and the gateway, however many instances they have;
+#                   it also probes the services that Prometheus cannot scrape
 #   console         the web console, which has no keys and acts as each signed-in user
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
@@ -38,7 +39,9 @@ x-daemon: &daemon
 
 x-space: &space
   COTAL_SERVERS: nats://broker:4222
-  COTAL_SPACES: ${COTAL_SPACES:-main}
+  COTAL_DEPLOYMENT: compose
+  # `+` stands for the spaces of deploy/add-space.
+  COTAL_SPACES: ${COTAL_SPACES:-main},+
   COTAL_LOG_LEVEL: ${COTAL_LOG_LEVEL:-info}
   COTAL_FLOOD_RESPONSE: ${COTAL_FLOOD_RESPONSE:-}
   COTAL_MAX_CREDENTIAL_SECONDS: &lifetime ${COTAL_MAX_CREDENTIAL_SECONDS:-}
@@ -104,6 +107,7 @@ services:
       - ./deploy/broker-health.sh:/etc/nats/health.sh:ro
       - broker-trust:/etc/nats/trust:ro
       - broker-data:/data
+      - broker-status:/status
     depends_on:
       trust: { condition: service_completed_successfully }
     healthcheck:
@@ -118,7 +122,9 @@ services:
     <<: [*image, *tight]
     command: [node, services/trust/initialise.ts, spaces, "${COTAL_SPACES:-main}"]
     environment:
+      COTAL_DEPLOYMENT: compose
       COTAL_SERVERS: nats://broker:4222
+      COTAL_SPACES: ${COTAL_SPACES:-main}
       COTAL_AUTH_DEV_ISSUER: *dev
       COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
       NODE_EXTRA_CA_CERTS: *extra-ca
@@ -140,7 +146,11 @@ services:
     <<: [*image, *tight]
     command: [node, --max-semi-space-size=4, services/trust/renewer.ts]
     restart: unless-stopped
-    environment: { COTAL_STATE: /state, COTAL_MAX_CREDENTIAL_SECONDS: *lifetime }
+    environment:
+      COTAL_DEPLOYMENT: compose
+      COTAL_STATE: /state
+      COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
+      COTAL_RENEWER_STATUS_FILE: /status/status
     network_mode: none
     volumes:
       - state:/state:nocopy
@@ -151,6 +161,7 @@ services:
       - keys-workflow:/keys/workflow:nocopy
       - keys-manager:/keys/manager:nocopy
       - desk:/desk:nocopy
+      - renewer-status:/status
     depends_on:
       spaces: { condition: service_completed_successfully }
     deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
@@ -229,7 +240,7 @@ services:
       COTAL_SERVING_LISTEN: 0.0.0.0
       COTAL_SERVING_PLAIN: "true"
       COTAL_SERVING_HOSTS: 127.0.0.1,localhost,serving
-      COTAL_SERVING_URL: ${COTAL_SERVING_URL:-}
+      COTAL_SERVING_URL: ${COTAL_SERVING_URL:-http://127.0.0.1:${COTAL_SERVING_PORTS:-7580}}
       COTAL_SERVING_MAX_INPUTS: ${COTAL_SERVING_MAX_INPUTS:-}
       MALLOC_MMAP_THRESHOLD_: "131072"
     volumes: ["keys-serving:/keys:ro,nocopy"]
@@ -269,6 +280,11 @@ services:
     <<: [*image, *tight]
     command: [node, launcher/container/proxy.ts, "auth-edge:7480", "auth-edge:7481", "serving:7580"]
     restart: unless-stopped
+    environment:
+      COTAL_MONITORED: ${COTAL_MONITORED-console,renewer,prometheus}
+      # A lookup of a stopped service can occupy a thread for seconds.
+      UV_THREADPOOL_SIZE: "32"
+    volumes: ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro"]
     networks: [plane, outside]
     # Plain HTTP, so both must stay on 127.0.0.1.
     ports:
@@ -288,6 +304,8 @@ services:
       COTAL_CONSOLE_URL: ${COTAL_CONSOLE_URL:-http://127.0.0.1:${COTAL_CONSOLE_PORT:-7680}}
       COTAL_CONSOLE_HOSTS: console:7680
       COTAL_CONSOLE_EXCHANGE: ${COTAL_CONSOLE_EXCHANGE:-}
+      COTAL_CONSOLE_ACTOR_RATE: ${COTAL_CONSOLE_ACTOR_RATE:-}
+      COTAL_CONSOLE_ADDRESS_RATE: ${COTAL_CONSOLE_ADDRESS_RATE:-}
     networks: [plane, outside]
     # Plain HTTP, so it must stay on 127.0.0.1.
     ports: ["127.0.0.1:${COTAL_CONSOLE_PORT:-7680}:7680"]
@@ -328,13 +346,15 @@ services:
     entrypoint: [cotal]
     command: [--help]
     environment:
+      COTAL_DEPLOYMENT: compose
       COTAL_SERVER: nats://broker:4222
+      COTAL_STATUS_URL: http://proxy:7480/status
       COTAL_CONSOLE_ADDRESS: http://console:7680
       COTAL_MAX_CREDENTIAL_SECONDS: *lifetime
       NODE_EXTRA_CA_CERTS: *extra-ca
+      NODE_OPTIONS: --import=/app/launcher/container/local-exchanges.ts
     healthcheck: { disable: true }
-    # Share auth-edge's network, to reach its exchange on 127.0.0.1.
-    network_mode: "service:auth-edge"
+    networks: [plane, outside]
     volumes: [desk:/desk]
 
 configs:
@@ -359,3 +379,6 @@ volumes:
   workspace:
   desk:
   prometheus:
+  # In memory, so that a full disk does not stop the reports.
+  renewer-status: &status { driver_opts: { type: tmpfs, device: tmpfs, o: "size=1m,uid=1000,gid=1000,mode=700" } }
+  broker-status: *status

@@ -9,6 +9,17 @@ has_started() { get 'healthz?js-server-only=true' >/dev/null; }
 is_jetstream_off() { get jsz | grep -q '"disabled": *true'; }
 has_space() { [ "$(df -Pk /data | awk 'NR == 2 { print $4 }')" -ge $MIN_FREE_KIB ]; }
 
+# Writes the use of disk and memory for the proxy, which passes it to Prometheus and `cotal doctor`.
+report() {
+  varz=$(get varz) || return
+  disk=$(df -Pk /data | awk 'NR == 2 { printf "\"diskUsed\": %s, \"diskFree\": %s", $3, $4 }')
+  [ -n "$disk" ] || return
+  limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null)
+  file=/status/$NATS_SERVER_NAME
+  printf '{%s, "memoryLimit": "%s", "varz": %s}' "$disk" "$limit" "$varz" >"$file.new" && mv "$file.new" "$file.json"
+}
+
+if [ -w /status ]; then report; fi
 get healthz && exit 0
 if has_started && is_jetstream_off && has_space; then kill 1; fi
 exit 1

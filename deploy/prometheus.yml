@@ -2,9 +2,13 @@
 global:
   scrape_interval: 15s
   scrape_timeout: 5s
-  evaluation_interval: 15s
+  evaluation_interval: 5s
 
 rule_files: [rules.yml]
+
+# The file exists only with deploy/alerts.yml.
+alerting:
+  alertmanagers: [{ file_sd_configs: [{ files: [alertmanager-*.yml] }] }]
 
 scrape_configs:
   - job_name: provisioner
@@ -21,5 +25,7 @@ scrape_configs:
     dns_sd_configs: [{ names: [serving], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: workflow
     dns_sd_configs: [{ names: [workflow], type: A, port: 9464, refresh_interval: 10s }]
+  - job_name: proxy
+    static_configs: [{ targets: ["proxy:9464"] }]
   - job_name: prometheus
     static_configs: [{ targets: ["localhost:9090"] }]

@@ -1,5 +1,5 @@
 # For each alert in rules.yml, a case that fires it and a near miss that does not. Samples are 15 seconds apart.
-# Run with `promtool test rules deploy/rules.test.yml`, as test/container/long/rules.test.ts does.
+# Run with `promtool test rules deploy/rules.test.yml`, as test/container/rules.test.ts does.
 rule_files: [rules.yml]
 evaluation_interval: 15s
 tests:
@@ -10,7 +10,7 @@ tests:
       # A restart that takes forty-five seconds.
       - { series: 'up{job="delivery", instance="b"}', values: "1 1 0x2 1x10" }
     alert_rule_test:
-      - eval_time: 1m15s
+      - eval_time: 1m
         alertname: CotalDaemonDown
       - eval_time: 2m
         alertname: CotalDaemonDown
@@ -35,7 +35,7 @@ tests:
       - eval_time: 2m
         alertname: CotalDaemonMissing
         exp_alerts:
-          - exp_labels: { severity: critical, job: auth-edge }
+          - exp_labels: { severity: critical, job: auth-edge, space: "*" }
             exp_annotations:
               summary: "No auth-edge instance is running"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
@@ -52,6 +52,120 @@ tests:
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing
+
+  - name: CotalDaemonMissing, for one space of two
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_check_state{job="provisioner", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_provisioner_check_state{job="provisioner", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_auth_check_state{job="auth-plane", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_auth_check_state{job="auth-plane", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_auth_check_state{job="auth-edge", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_auth_check_state{job="auth-edge", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_manager_check_state{job="manager", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_manager_check_state{job="manager", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_serving_check_state{job="serving", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_serving_check_state{job="serving", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_workflow_check_state{job="workflow", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_workflow_check_state{job="workflow", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "0x40" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:lab"}', values: "1 1 stale" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalDaemonMissing
+      - eval_time: 1m
+        alertname: CotalDaemonMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: delivery, space: lab }
+            exp_annotations:
+              summary: "No delivery instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 10m
+        alertname: CotalDaemonMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: delivery, space: lab }
+            exp_annotations:
+              summary: "No delivery instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalInstanceLost, until half an hour has passed
+    interval: 15s
+    input_series:
+      - { series: 'up{job="proxy"}', values: "1x140" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:lab"}', values: "1x140" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:lab"}', values: "1 1 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="c", check="loop:space:main"}', values: "1x140" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalInstanceLost
+      - eval_time: 1m
+        alertname: CotalInstanceLost
+        exp_alerts:
+          - exp_labels: { severity: warning, job: delivery, space: lab }
+            exp_annotations:
+              summary: "The space lab has lost an instance of delivery and has 1 left"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 31m
+        alertname: CotalInstanceLost
+
+  - name: CotalBrokerDown, once no daemon is connected
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_check_state{job="delivery", check="connection:main.store"}', values: "0x12" }
+      - { series: 'cotal_manager_check_state{job="manager", check="connection:main.store"}', values: "1x3 0x8" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalBrokerDown
+      - eval_time: 1m15s
+        alertname: CotalBrokerDown
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "The broker is down: no daemon can connect to it"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalServiceDown
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "1x8" }
+      - { series: 'cotal_proxy_service_state{job="proxy", service="renewer"}', values: "1 0x7" }
+      - { series: 'cotal_proxy_service_state{job="proxy", service="console"}', values: "1 0 0 1x5" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalServiceDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: renewer }
+            exp_annotations:
+              summary: "The service renewer is down or failing"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalBrokerDisk
+    interval: 15s
+    input_series:
+      - { series: 'cotal_proxy_broker_disk_ratio{server="broker"}', values: "0.8x4" }
+      - { series: 'cotal_proxy_broker_disk_ratio{server="broker-2"}', values: "0.79x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalBrokerDisk
+        exp_alerts:
+          - exp_labels: { severity: warning, server: broker }
+            exp_annotations:
+              summary: "The server broker is using 80% of its disk"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalBrokerMemory
+    interval: 15s
+    input_series:
+      - { series: 'cotal_proxy_broker_memory_ratio{server="broker"}', values: "0.8x4" }
+      - { series: 'cotal_proxy_broker_memory_ratio{server="broker-2"}', values: "0.79x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalBrokerMemory
+        exp_alerts:
+          - exp_labels: { severity: warning, server: broker }
+            exp_annotations:
+              summary: "The server broker is using 80% of its memory"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalRunsStuck
     interval: 1m

@@ -2,19 +2,96 @@
 groups:
   - name: cotal
     rules:
+      - alert: CotalBrokerDown
+        expr: max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"}) == 0
+        for: 15s
+        # Until the daemons have recovered, so that the alerts which it inhibits are not sent afterwards.
+        keep_firing_for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The broker is down: no daemon can connect to it"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonDown
         expr: up == 0
-        for: 1m
+        for: 45s
         labels: { severity: critical }
         annotations:
           summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
-        expr: absent(up{job="provisioner"}) or absent(up{job="auth-plane"}) or absent(up{job="auth-edge"}) or absent(up{job="delivery"}) or absent(up{job="manager"}) or absent(up{job="serving"}) or absent(up{job="workflow"})
-        for: 1m
+        # Each daemon has a check for each of its spaces. A space that any daemon serves needs all of them.
+        expr: |
+          group by (job, space) (label_replace(
+            (
+              label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "provisioner", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "delivery", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "manager", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "serving", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "workflow", "", "")
+            ) unless on (job, check) {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"},
+            "space", "$1", "check", "loop:space:(.+)"
+          ))
+        for: 30s
         labels: { severity: critical }
         annotations:
+          summary: "No {{ $labels.job }} instance is running for the space {{ $labels.space }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalDaemonMissing
+        # With no daemon left, the names of the spaces are unknown.
+        expr: |
+          (
+            absent(up{job="provisioner"})
+            or absent(up{job="auth-plane"})
+            or absent(up{job="auth-edge"})
+            or absent(up{job="delivery"})
+            or absent(up{job="manager"})
+            or absent(up{job="serving"})
+            or absent(up{job="workflow"})
+          ) unless on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
+        for: 1m
+        labels: { severity: critical, space: "*" }
+        annotations:
           summary: "No {{ $labels.job }} instance is running"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalInstanceLost
+        # Compose does not say how many instances there should be, so this compares with the last half hour. It is off
+        # in Kubernetes, which has no proxy, and where a rolling update briefly adds an instance.
+        expr: |
+          max by (job, space) (label_replace(
+            count by (job, check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"})
+              < max_over_time(count by (job, check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"})[30m:15s]),
+            "space", "$1", "check", "loop:space:(.+)"
+          )) and on () up{job="proxy"}
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "The space {{ $labels.space }} has lost an instance of {{ $labels.job }} and has {{ $value }} left"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalServiceDown
+        # The second line skips the first start, when the proxy is up long before the renewer.
+        expr: |
+          max by (job) (label_replace(cotal_proxy_service_state, "job", "$1", "service", "(.+)")) == 0
+          and on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The service {{ $labels.job }} is down or failing"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalBrokerDisk
+        expr: max by (server) (cotal_proxy_broker_disk_ratio) >= 0.8
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "The server {{ $labels.server }} is using {{ $value | humanizePercentage }} of its disk"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalBrokerMemory
+        expr: max by (server) (cotal_proxy_broker_memory_ratio) >= 0.8
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "The server {{ $labels.server }} is using {{ $value | humanizePercentage }} of its memory"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalCheckFailing
         expr: '{__name__=~"cotal_[a-z]+_check_state"} == 0'

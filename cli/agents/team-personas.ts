@@ -57,5 +57,5 @@ export const unreachableError = (managers: readonly string[]): Error =>
   notExecuted(
     ErrorCode.Unavailable,
     `cannot compare the team: manager ${managers.join(", ")} did not answer`,
-    "nothing was changed; check cotal status and try again",
+    "nothing was changed; check cotal doctor and try again",
   );

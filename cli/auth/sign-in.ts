@@ -35,6 +35,8 @@ import {
   idTokenTimes,
 } from "./login-file.ts";
 import { currentToken } from "./token-file.ts";
+import { deploymentOf, setupCommand } from "../../shared/trust/deployment.ts";
+import { addSpaceAdvice } from "../connection/connect.ts";
 
 /** The actor used when `--as` is omitted (§10). */
 export const OWN_ACTOR = "cli";
@@ -98,7 +100,9 @@ function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
   } catch (cause) {
     throw new CotalError(ErrorCode.Unavailable, `the auth service for space ${space} is not running on this machine`, {
       outcome: Outcome.NotExecuted,
-      next: "start the space with cotal up, or sign in to a remote space with cotal login --exchange URL",
+      next:
+        addSpaceAdvice({ state, space }) ??
+        "start the space with cotal up, or sign in to a remote space with cotal login --exchange URL",
       details: [{ kind: UNREACHABLE_DETAIL }],
       cause,
     });
@@ -110,7 +114,10 @@ function readLocalExchange({ state, space }: LoginLocation): ExchangeAt {
     // Omit the cause, which may quote the access secret.
     throw new CotalError(ErrorCode.FailedPrecondition, `${path} does not contain a valid exchange address`, {
       outcome: Outcome.NotExecuted,
-      next: "restart the space: cotal down, then cotal up",
+      next:
+        deploymentOf(state) === "local"
+          ? "restart the space: cotal down, then cotal up"
+          : `write it again with ${setupCommand(state)}`,
     });
   }
 }
@@ -166,7 +173,8 @@ export function noSignInError({ state, space }: LoginLocation): CotalError {
       ]
     : [
         `sign-in is not set up for space ${space} in this state directory`,
-        "pass --exchange URL for a remote space, or start your own with cotal up --auth user",
+        addSpaceAdvice({ state, space }) ??
+          "pass --exchange URL for a remote space, or start your own with cotal up --auth user",
       ];
   return notExecuted(ErrorCode.FailedPrecondition, message, next);
 }

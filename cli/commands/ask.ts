@@ -34,6 +34,6 @@ async function ask(
   printSent(out, sent, { role }, `role ${role}`);
   if (sent.waitsFor !== undefined) {
     out.note("No holder can take the request until the delivery service is available.");
-    out.note("Check it with cotal status.");
+    out.note("Check it with cotal doctor.");
   }
 }

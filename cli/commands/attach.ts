@@ -45,7 +45,7 @@ async function run(invocation: Invocation<Options>, name = ""): Promise<void> {
     // `message` is set when an attempt to attach again has failed.
     if (message !== undefined && reason !== "target-despawn") {
       throw new CotalError(ErrorCode.Unavailable, `${REASONS[reason]}, and attaching again failed: ${message}`, {
-        next: "check cotal status and cotal ps",
+        next: "check cotal doctor and cotal ps",
       });
     }
     out.item({ kind: "end", reason });

@@ -1,4 +1,5 @@
 /** `cotal space`: adds a space to a broker, or shows a space's settings. */
+import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
@@ -17,6 +18,8 @@ import { type Invocation, handle } from "../program.ts";
 import { waitForSpace } from "../connection/wait-for-space.ts";
 import { type Target, resolveTarget } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
+import { addSpaceAdvice } from "../connection/connect.ts";
+import { trustPaths } from "../../shared/trust/folder.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
 
@@ -48,6 +51,8 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
   if (isNew) argument(() => assertHasLetterOrDigit(name));
   const authField = options.auth === undefined && !isNew ? {} : { auth };
   assertCompatibleMode(target, auth);
+  const advice = existsSync(trustPaths(target.state).operatorKey) ? undefined : addSpaceAdvice(target);
+  if (advice !== undefined) throw notExecuted(ErrorCode.FailedPrecondition, "the broker runs in a container", advice);
   if (runningPlane(target.state) === undefined && !target.hasExplicitServer) {
     throw notExecuted(ErrorCode.Unavailable, `no space is running in ${target.state}`, "start it with cotal up");
   }

@@ -12,6 +12,7 @@ import { type Invocation, handle } from "../program.ts";
 import { listProjects, projectTable } from "../connection/project-notices.ts";
 import { stateOf } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
+import { deploymentOf } from "../../shared/trust/deployment.ts";
 
 const AUTH_WARNINGS: Readonly<Partial<Record<AuthMode, string>>> = {
   open: " (identities are not verified)",
@@ -72,6 +73,8 @@ function toJson(state: string, launcher: PlaneStatus, delivery: LivenessGrade | 
 }
 
 function toLines(out: Output, state: string, launcher: PlaneStatus, delivery: LivenessGrade | undefined): string[] {
+  if (launcher.kind === "none" && deploymentOf(state) !== "local")
+    return ["This space runs in containers, which cotal status does not cover.", "Check it with cotal doctor."];
   if (launcher.kind === "none") return [`No space is running in ${state}.`, "Start one with cotal up."];
   const { server, space, auth, phase, startedAt, brokerVersion } = launcher.record;
   if (launcher.kind === "crashed") {

@@ -136,10 +136,10 @@ function subscriptionCells({ live, durable, omitted }: FeedMember): string[] {
 
 /** Says how old the membership feed is and whether it is complete. `gap` is the reason if it is not. */
 function feedNotes(feed: FeedAge, unreadable: number): string[] {
-  if (feed.state === "none") return ["No subscriber data yet. Check the delivery service with cotal status."];
+  if (feed.state === "none") return ["No subscriber data yet. Check the delivery service with cotal doctor."];
   const age = Math.round(feed.ageMs / 1000);
   return [
-    `Updated ${age} s ago.${age > STALE_SECONDS ? " This list is stale; check the delivery service with cotal status." : ""}`,
+    `Updated ${age} s ago.${age > STALE_SECONDS ? " This list is stale; check the delivery service with cotal doctor." : ""}`,
     ...(feed.gap === null ? [] : [`This list is incomplete: ${oneLine(feed.gap)}`]),
     ...(unreadable > 0 ? [`Skipped ${plural(unreadable, "unreadable row")}.`] : []),
   ];

@@ -14,6 +14,7 @@ import { readCredsFile } from "../../shared/trust/creds.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import type { Target } from "./target.ts";
+import { containerAdvice, deploymentOf, setupCommand } from "../../shared/trust/deployment.ts";
 
 /** Calls `connect`. Without `credentials`, a rejected login is rethrown with no added advice. */
 export async function withConnectAdvice<T>(
@@ -42,7 +43,10 @@ export async function withConnectAdvice<T>(
 export function notRunningError(state: string, cause?: unknown): CotalError {
   return new CotalError(ErrorCode.Unavailable, `no space is running in ${state}`, {
     outcome: Outcome.NotExecuted,
-    next: "start it with cotal up, or select a running space with --state DIR",
+    next:
+      deploymentOf(state) === "local"
+        ? "start it with cotal up, or select a running space with --state DIR"
+        : "this space runs in containers; set COTAL_SERVER to its broker's address, and check it with cotal doctor",
     ...(cause === undefined ? {} : { cause }),
   });
 }
@@ -54,7 +58,7 @@ function unreachableError(target: Target, cause: CotalError): CotalError {
   return new CotalError(ErrorCode.Unavailable, `cannot connect to ${server}: ${cause.message}`, {
     outcome: Outcome.NotExecuted,
     next: hasExplicitServer
-      ? "check the address, and that the space is running there"
+      ? (containerAdvice("broker", state) ?? "check the address, and that the space is running there")
       : "run cotal status to see which service is down; the launcher restarts it automatically",
     cause,
   });
@@ -80,9 +84,19 @@ export function rejectedLoginError(target: Target, credentials: Credentials, cau
 
 /** Says how to renew the operator's credential. That needs the operator key, which this state directory may lack. */
 export function operatorRenewalAdvice({ state, space }: Pick<Target, "state" | "space">): string {
-  return existsSync(trustPaths(state).operatorKey)
+  if (deploymentOf() === "kubernetes") return `renew it with ${setupCommand()}`;
+  return existsSync(trustPaths(state).operatorKey) && deploymentOf() === "local"
     ? `renew it with cotal space add ${space}, or restart with cotal up`
     : "renew it on the machine that has the space's keys; in containers: docker compose up -d --no-recreate && deploy/desk";
+}
+
+/** Says how to add a space. Returns undefined unless the deployment uses containers. */
+export function addSpaceAdvice({ state, space }: Pick<Target, "state" | "space">): string | undefined {
+  return {
+    local: undefined,
+    compose: `create the space with deploy/add-space ${space}; if it exists, refresh the host's state with deploy/desk`,
+    kubernetes: `add ${space} to the chart's value spaces, and run helm upgrade`,
+  }[deploymentOf(state)];
 }
 
 function replacementAdvice({ state, space }: Target, file: string): string {

@@ -26,7 +26,7 @@ import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
 import { trustPaths } from "../../shared/trust/folder.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { knownSpaces } from "../../launcher/state-folder.ts";
-import { notRunningError, withConnectAdvice } from "./connect.ts";
+import { addSpaceAdvice, notRunningError, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../messaging/roster.ts";
 import type { Target } from "./target.ts";
 
@@ -81,7 +81,8 @@ export function operatorCredentials(target: Target): Credentials {
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `this command needs the operator's credential for space ${target.space}, which is not in ${target.state}`,
-    "pass the space's state directory with --state DIR, or create the space with cotal up or cotal space add",
+    addSpaceAdvice(target) ??
+      "pass the space's state directory with --state DIR, or create the space with cotal up or cotal space add",
   );
 }
 
@@ -156,7 +157,7 @@ async function openClient(target: Target, credentials: Credentials): Promise<Com
   };
 }
 
-/** Makes timeout errors point to `cotal status`. */
+/** Makes timeout errors point to `cotal doctor`. */
 function withTimeoutAdvice(call: Call): Call {
   return async (...args) => {
     try {
@@ -165,7 +166,7 @@ function withTimeoutAdvice(call: Call): Call {
       if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.DeadlineExceeded) throw thrown;
       throw new CotalError(thrown.code, thrown.message, {
         outcome: Outcome.Unknown,
-        next: "run cotal status to see which service is not responding; the request may still have taken effect",
+        next: "run cotal doctor to see which service is not responding; the request may still have taken effect",
         cause: thrown,
       });
     }

@@ -36,13 +36,15 @@ import {
   userCredentials,
 } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
-import { type OptionalDaemon, withDaemon } from "./optional-daemons.ts";
+import { checkComposeServices } from "./compose-services.ts";
+import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import { servingFindings } from "./serving.ts";
 import { managerFindings } from "./manager-findings.ts";
 import { type OwnAgents, checkOwnAgents } from "./own-agents.ts";
 import type { Output } from "../output/output.ts";
 import { workflowFindings } from "./workflows.ts";
 import { isRenewalOverdue } from "../../shared/trust/lifetimes.ts";
+import { deploymentOf } from "../../shared/trust/deployment.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -67,13 +69,16 @@ const SERVING = daemonCheck("serving", "serving", servingFindings);
 const WORKFLOWS = daemonCheck("workflows", "workflow", workflowFindings);
 const LIFECYCLES: Check = {
   name: "lifecycles",
-  run: (at) => withClient(at, operatorCredentials(at), frozenGateFindings),
+  run: (at) =>
+    withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => frozenGateFindings(client))),
 };
+const COMPOSE: Check = { name: "containers", run: checkComposeServices };
 
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
  * credentials, or else with the operator's. The `probe` profile, which allows only the space's checks, is enough.
- * With `out`, it also signs in as the user, to check their agents and personas.
+ * With `out`, it also signs in as the user, to check their agents and personas, and checks the services that a restore
+ * does not need.
  */
 export async function diagnose(
   target: Target,
@@ -83,7 +88,10 @@ export async function diagnose(
 ): Promise<Diagnosis> {
   const isOpen = target.auth === "open";
   const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
-  const signIn: Check = { name: "sign-in", run: (at) => checkSignIn(at, credentials) };
+  const signIn: Check = {
+    name: "sign-in",
+    run: (at) => checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown))),
+  };
   let own: OwnAgents | undefined;
   const checkOwn =
     out &&
@@ -93,8 +101,13 @@ export async function diagnose(
     credentials === undefined
       ? daemonCheck("agents", "manager", (client) => managerFindings(client, checkOwn))
       : { name: "agents", run: async () => (await checkOwn?.())?.findings };
+  const delivery: Check = { name: "delivery", run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)) };
+  const deployment = deploymentOf(target.state);
+  const checksProcesses = local && deployment === "local";
   const checks = [
-    ...(local ? [BINARY, PROCESSES] : []),
+    ...(checksProcesses ? [BINARY, PROCESSES] : []),
+    ...(out !== undefined && deployment === "compose" ? [COMPOSE] : []),
+    ...(out !== undefined && !checksProcesses && !isLaunched(target) ? [delivery] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
     ...(isUserSpace(target) ? [signIn] : []),
     ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS] : []),
@@ -133,7 +146,7 @@ async function runCheck({ name, run, mayBeDenied }: Check, target: Target): Prom
 
 export function asFinding(check: string, thrown: unknown): Finding {
   const { message, next } = toDisplayError(thrown);
-  return { check, level: "error", message, next: next ?? "check the service's log in the state directory" };
+  return { check, level: "error", message, next: next ?? "read the log of the service that it names" };
 }
 
 /** Several checks report an unreachable broker with the same message. Keep only the first. */
@@ -251,6 +264,19 @@ async function checkSignIn(target: Target, credentials?: Credentials): Promise<r
   return [{ check: "sign-in policy", level: "warning", message, next: RESTRICT_SIGN_IN_ADVICE }];
 }
 
+/** Returns undefined for a credential that may not list channels, such as one with the `probe` profile. */
+function checkDelivery(target: Target, credentials: Credentials): Promise<Results | undefined> {
+  return withClient(target, credentials, async ({ reads }) => {
+    try {
+      await withCoreDaemon(target, "delivery", () => reads.channels());
+      return [];
+    } catch (thrown) {
+      if (isCode(thrown, ErrorCode.PermissionDenied)) return undefined;
+      throw thrown;
+    }
+  });
+}
+
 /** Long enough for a large space. A hung provisioner is also reported by `checkProcesses`. */
 const CHECK_MS = 8000;
 
@@ -264,7 +290,7 @@ async function checkSpace(target: Target, credentials: Credentials): Promise<rea
     });
   }
   const reply = await withClient(target, credentials, (client) =>
-    client.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS),
+    withCoreDaemon(target, "provisioner", () => client.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS)),
   );
   return reply.findings;
 }

@@ -6,8 +6,7 @@ import type { AgentInfo, PersonaInfo } from "../../shared/protocol/api/manager-s
 import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
 import { ErrorCode } from "../../shared/protocol/base/errors.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
-import { toDisplayError } from "../output/system-errors.ts";
-import { withDaemon } from "./optional-daemons.ts";
+import { withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import type { Note } from "./server-findings.ts";
 
 export type OwnAgents = {
@@ -32,7 +31,7 @@ export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRun
       return { agents, brokenFiles, findings: [...findings, ...personaFindings(personas)] };
     });
   } catch (thrown) {
-    const { message: cause, next = "run cotal ps" } = toDisplayError(thrown);
+    const { message: cause, next = "run cotal ps" } = withEdgeAdvice(options.target, thrown);
     if (isCode(thrown, ErrorCode.Unavailable))
       return { findings: [{ check: "agents", level: "error", message: cause, next }] };
     const message = `agents' warnings, programs and sign-ins were not checked: ${cause}`;

@@ -15,6 +15,7 @@ import { toDisplayError } from "../output/system-errors.ts";
 import { oneLine } from "../output/text.ts";
 import { type Access, type McpOptions, lookUpAccess } from "./access.ts";
 import { type AgentConnection, connectAgent } from "./connection.ts";
+import { containerAdvice } from "../../shared/trust/deployment.ts";
 
 /** How long the MCP handshake waits for the first connection. Codex allows 10 s for the whole start-up. */
 const STARTUP_WAIT_MS = 4000;
@@ -100,6 +101,6 @@ export function superviseAgent(
 function disconnected({ target }: Access): CotalError {
   return new CotalError(ErrorCode.Unavailable, `lost the connection to ${target.server}`, {
     outcome: Outcome.NotExecuted,
-    next: "try again; if the space is stopped, start it with cotal up",
+    next: `try again; ${containerAdvice("broker", target.state) ?? "if the space is stopped, start it with cotal up"}`,
   });
 }

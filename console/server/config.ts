@@ -1,6 +1,6 @@
 /** Settings of the console server. */
 import { type SettingValues, defineConfig, setting } from "../../shared/daemon/config.ts";
-import { brokerAddresses, line, list, listenPort, urlOf } from "../../shared/daemon/settings.ts";
+import { brokerAddresses, line, list, listenPort, urlOf, wholeNumber } from "../../shared/daemon/settings.ts";
 
 const SETTINGS = {
   servers: setting({
@@ -47,6 +47,20 @@ const SETTINGS = {
     schema: urlOf("http", "https").optional(),
     doc: "The space's public token exchange. It enables sign-in at the identity provider.",
     example: "https://auth.example.com",
+  }),
+  actorRate: setting({
+    env: "COTAL_CONSOLE_ACTOR_RATE",
+    schema: wholeNumber(1, 1_000_000),
+    default: 6000,
+    doc: "Maximum requests per minute from the browsers of one signed-in actor. That many may also arrive at once. Further ones get 429.",
+    example: "12000",
+  }),
+  addressRate: setting({
+    env: "COTAL_CONSOLE_ADDRESS_RATE",
+    schema: wholeNumber(1, 1_000_000),
+    default: 600,
+    doc: "The same limit for one address's requests without a sign-in, such as attempts to sign in.",
+    example: "1200",
   }),
 };
 

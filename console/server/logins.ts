@@ -95,7 +95,7 @@ export class Logins {
         "this link has been used or has expired",
         "press Enter in cotal console for another",
       );
-    const previous = this.#find(current);
+    const previous = this.find(current);
     if (previous !== undefined && previous.session.me.id !== login?.session.me.id) {
       throw notExecuted(ErrorCode.Conflict, "this link is for another actor", "sign out first if you want to use it");
     }
@@ -106,12 +106,12 @@ export class Logins {
   }
 
   require(keys: BrowserKeys): Login {
-    const login = this.#find(keys);
+    const login = this.find(keys);
     if (login === undefined) throw signedOutError();
     return login;
   }
 
-  #find(keys: BrowserKeys): Login | undefined {
+  find(keys: BrowserKeys): Login | undefined {
     return [...this.#open].find(([, { browsers }]) => browsers.get(browserId(keys)))?.[0];
   }
 

@@ -2,7 +2,7 @@
  * The console's HTTP server.
  *
  * Invariants
- * 1. A request with an unknown `Host` is refused, which defeats DNS rebinding.
+ * 1. A request with an unknown `Host` gets no page or data, which defeats DNS rebinding.
  * 2. All data is behind POST requests with a JSON body. A browser's must come from the console's own origin.
  * 3. Pages may load nothing from other hosts, and may not turn strings into scripts or HTML.
  */
@@ -19,6 +19,8 @@ import type { ConsoleSettings } from "./config.ts";
 import { readCookie, setCookie } from "./cookies.ts";
 import { type BrowserKeys, Logins } from "./logins.ts";
 import { addProviderSignIn } from "./provider-sign-in.ts";
+import { createRateLimiter } from "./rate-limits.ts";
+import { CliPath } from "../../cli/console/messages.ts";
 
 export type ConsoleServer = { readonly url: string; readonly close: () => Promise<void> };
 
@@ -45,6 +47,14 @@ const STATUS: Readonly<Partial<Record<string, number>>> = {
   [ErrorCode.DeadlineExceeded]: 504,
 };
 
+/** Reveals nothing, so it is served for any `Host`. */
+const LIVE_PATH = "/livez";
+/**
+ * Signed-in users send these without a browser's keys, so a limit by address would let others lock them out. Pages come
+ * from memory, and the other two are refused at once without the key of a running `cotal console`.
+ */
+const UNLIMITED_ROUTES: ReadonlySet<string | undefined> = new Set(["/*", CliPath.Poll, CliPath.Answer]);
+
 export async function startConsole(settings: ConsoleSettings, assets: Assets): Promise<ConsoleServer> {
   const { space, exchange, url, hosts = [] } = settings;
   if (url !== undefined && safeAddress(url) === undefined)
@@ -55,11 +65,18 @@ export async function startConsole(settings: ConsoleSettings, assets: Assets): P
   app.setErrorHandler((thrown, _request, reply) => sendError(reply, thrown));
   let ownOrigin = "";
   const origin = (): string => ownOrigin;
+  const logins = new Logins(settings);
+  const limit = createRateLimiter(settings);
   app.addHook("onRequest", async (request, reply) => {
     reply.headers(HEADERS);
+    const route = request.routeOptions.url;
+    if (route === LIVE_PATH) return;
     assertOwnOrigin(request, ownOrigin, hosts);
+    if (UNLIMITED_ROUTES.has(route)) return;
+    const actor = logins.find(keysOf(request, ownOrigin))?.session.me.id;
+    limit({ actor, address: request.ip }, (seconds) => void reply.header("retry-after", seconds));
   });
-  const logins = new Logins(settings);
+  app.get(LIVE_PATH, async () => ({ status: "ok" }));
   app.addHook("onClose", () => logins.close());
   addCliSignIn(app, logins, space, origin);
   if (exchange !== undefined) addProviderSignIn(app, logins, { space, exchange, origin });
@@ -83,20 +100,24 @@ function assertOwnOrigin(
   throw notExecuted(ErrorCode.PermissionDenied, "the request has an unknown host or origin", `open ${origin}`);
 }
 
+const keysOf = (request: FastifyRequest, origin: string): BrowserKeys => ({
+  cookie: readCookie(request, origin, "session"),
+  key: String(request.headers["x-console-key"]),
+});
+
 function addApi(app: FastifyInstance, logins: Logins, origin: () => string): void {
-  const keysOf = (request: FastifyRequest): BrowserKeys => ({
-    cookie: readCookie(request, origin(), "session"),
-    key: String(request.headers["x-console-key"]),
-  });
   // Trades the token of a one-time link for the cookie and key that identify a browser (see `logins.ts`).
   app.post("/api/redeem", async (request, reply) => {
-    const { cookie, key } = logins.redeem(z.object({ token: z.string() }).parse(request.body).token, keysOf(request));
+    const { cookie, key } = logins.redeem(
+      z.object({ token: z.string() }).parse(request.body).token,
+      keysOf(request, origin()),
+    );
     setCookie(reply, origin(), "session", cookie);
     return { key };
   });
-  app.post("/api/signOut", async (request) => logins.signOut(keysOf(request)));
+  app.post("/api/signOut", async (request) => logins.signOut(keysOf(request, origin())));
   app.post("/api/terminal", async (request, reply) => {
-    const login = logins.require(keysOf(request));
+    const login = logins.require(keysOf(request, origin()));
     const closed = new AbortController();
     login.streams.add(closed);
     reply.raw.once("close", () => {
@@ -107,7 +128,7 @@ function addApi(app: FastifyInstance, logins: Logins, origin: () => string): voi
     return reply.type("application/x-ndjson").header("x-accel-buffering", "no").send(lines);
   });
   app.post<{ Params: { name: string } }>("/api/:name", async (request) => ({
-    result: await callProcedure(logins.require(keysOf(request)), request.params.name, request.body),
+    result: await callProcedure(logins.require(keysOf(request, origin())), request.params.name, request.body),
   }));
 }
 

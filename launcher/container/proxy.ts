@@ -1,46 +1,60 @@
 /**
- * A TCP proxy that gives a scaled Compose service one host port, since Docker publishes a port for only one container.
- * For each argument `SERVICE:PORT` it listens on PORT, and passes connections to the service's containers in turn.
+ * Gives a scaled Compose service one host port, since Docker publishes a port for only one container. For each argument
+ * `SERVICE:PORT` it listens on PORT, and passes connections to the service's containers in turn.
+ *
+ * A running container cannot publish another port, so the first exchange's port also serves `/exchange/PORT/…`, the
+ * exchanges of further spaces, and `/status`. That and `/metrics` on port 9464 report what `status.ts` finds.
  */
-import { lookup } from "node:dns";
-import { type LookupFunction, type Socket, connect, createServer } from "node:net";
+import { type RequestListener, type ServerResponse, createServer, request as httpRequest } from "node:http";
 import { pipeline } from "node:stream";
+import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
+import { connector, forwardingServer } from "./forward.ts";
+import { metricsText, readStatus, watchPrometheus } from "./status.ts";
 
-const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
 const MAX_CONNECTIONS = 4096;
+const METRICS_PORT = 9464;
 
-/** Returns all of a name's current addresses, starting with a different one each time. */
-function rotatingLookup(): LookupFunction {
-  let turn = 0;
-  return (host, _options, done) =>
-    lookup(host, { all: true }, (error, found) => {
-      if (error !== null) return done(error, []);
-      const addresses = found.toSorted((a, b) => (a.address < b.address ? -1 : 1));
-      turn = (turn + 1) % addresses.length;
-      done(null, [...addresses.slice(turn), ...addresses.slice(0, turn)]);
+async function respond(response: ServerResponse, type: string, body: Promise<string>): Promise<void> {
+  try {
+    const text = await body;
+    response.writeHead(200, { "content-type": type }).end(text);
+  } catch (error) {
+    process.stderr.write(`cannot read the status: ${String(error)}\n`);
+    response.writeHead(500).end();
+  }
+}
+
+function routeExchanges(host: string): RequestListener {
+  const connectTo = connector(host);
+  return (request, response) => {
+    const { method, headers, url = "/" } = request;
+    if (url === "/status") return void respond(response, "application/json", readStatus().then(JSON.stringify));
+    const [, digits = FIRST_EXCHANGE_PORT, path = url] = /^\/exchange\/(\d{4})(\/.*)$/.exec(url) ?? [];
+    const port = Number(digits);
+    if (port < FIRST_EXCHANGE_PORT || port > LAST_EXCHANGE_PORT) return void response.writeHead(404).end();
+    const upstream = httpRequest({ method, headers, path, createConnection: () => connectTo(port) }, (reply) => {
+      pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), () => undefined);
     });
+    // Clients treat a closed connection as an exchange that is down.
+    upstream.on("error", () => response.writableEnded || response.destroy());
+    response.on("close", () => upstream.socket?.destroy());
+    request.pipe(upstream);
+  };
 }
 
-function forward(from: Socket, to: Socket): void {
-  pipeline(from, to, (error) => {
-    if (error) for (const socket of [from, to]) socket.destroy();
-  });
-}
-
-function listen(host: string, port: number): void {
-  // With `autoSelectFamily`, Node tries the next address if a container refuses or does not answer.
-  const target = { ...SOCKET_OPTIONS, host, port, lookup: rotatingLookup(), autoSelectFamily: true };
-  const server = createServer(SOCKET_OPTIONS, (client) => {
-    const upstream = connect(target);
-    forward(client, upstream);
-    forward(upstream, client);
-  });
+const routes = process.argv.slice(2);
+for (const route of routes) {
+  const [host = "", digits] = route.split(":");
+  const port = Number(digits);
+  const server = port === FIRST_EXCHANGE_PORT ? createServer(routeExchanges(host)) : forwardingServer(host, port);
   server.maxConnections = MAX_CONNECTIONS;
   server.listen(port);
 }
-
-for (const route of process.argv.slice(2)) {
-  const [host = "", port] = route.split(":");
-  listen(host, Number(port));
+// Without routes the process exits at once, which `warm-cache.ts` relies on.
+if (routes.length > 0) {
+  createServer((_request, response) => {
+    void respond(response, "text/plain; version=0.0.4", readStatus().then(metricsText));
+  }).listen(METRICS_PORT);
+  void watchPrometheus();
 }
 process.once("SIGTERM", () => process.exit());

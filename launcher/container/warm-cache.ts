@@ -25,5 +25,6 @@ run("services/trust/main.ts", "none");
 run("services/trust/initialise.ts", "none");
 run("--max-semi-space-size=4", "services/trust/renewer.ts");
 run("launcher/container/proxy.ts");
+run("launcher/container/local-exchanges.ts");
 run("cli/bin.js", "--help");
 run("cli/bin.js", "doctor", "--help");

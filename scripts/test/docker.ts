@@ -19,6 +19,7 @@ export type Docker =
 const PREPARE_MS = 600_000;
 const LOCAL_IMAGES = { COTAL_BROKER_IMAGE: "nats:2.14-alpine", COTAL_PROMETHEUS_IMAGE: "prom/prometheus:latest" };
 const LOCAL_BROKER = "cotal-test-nats:local";
+const LOCAL_ALERTMANAGER = "cotal-test-alertmanager:local";
 
 export function findDocker(root: string): Docker {
   const tool = join(root, "..", "shared", "tools", "offline-images");
@@ -52,6 +53,22 @@ function useLocalImages(root: string): boolean {
   ].join("\n");
   const build = ["build", "--quiet", "--tag", LOCAL_BROKER, "--file", "-", dirname(binary)];
   return spawnSync("docker", build, { input, stdio: ["pipe", "ignore", "inherit"], timeout: PREPARE_MS }).status === 0;
+}
+
+/** Returns the pinned Alertmanager image if it is available, or else builds one from Debian's package. */
+export function alertmanagerImage(root: string): string {
+  const overlay = readFileSync(join(root, "deploy", "alerts.yml"), "utf8");
+  const pinned = /COTAL_ALERTMANAGER_IMAGE:-([^}]+)/.exec(overlay)?.[1] ?? "";
+  if (dockerSucceeds("image", "inspect", pinned) || dockerSucceeds("pull", pinned)) return pinned;
+  const input = [
+    "FROM node:24-bookworm-slim",
+    "RUN apt-get update -qq && apt-get install -qq --no-install-recommends prometheus-alertmanager wget",
+    "RUN ln -s prometheus-alertmanager /usr/bin/alertmanager && install -d -o nobody /alertmanager",
+  ].join("\n");
+  const build = ["build", "--quiet", "--tag", LOCAL_ALERTMANAGER, "-"];
+  const { status } = spawnSync("docker", build, { input, stdio: ["pipe", "ignore", "inherit"], timeout: PREPARE_MS });
+  if (status !== 0) throw new Error(`cannot build ${LOCAL_ALERTMANAGER}`);
+  return LOCAL_ALERTMANAGER;
 }
 
 const dockerSucceeds = (...args: readonly string[]): boolean =>

@@ -16,6 +16,7 @@ import type { EdgeSettings } from "./open-edge.ts";
 import { publicFaces } from "./public-faces.ts";
 import type { AuthValues } from "./config.ts";
 import type { LogLimiter } from "../../shared/daemon/rate-limited-log.ts";
+import { setupCommand } from "../../shared/trust/deployment.ts";
 
 /** Separate log rate limits, so that a flood of rejections cannot hide a fault. */
 export type EdgeLogLimiters = { readonly refusals: LogLimiter; readonly faults: LogLimiter };
@@ -127,7 +128,7 @@ function adviceFor(fault: RequestFault): string {
   return fault === RequestFault.Expired
     ? "this machine's clock is ahead of the broker's, or this process was paused: synchronise both clocks with NTP"
     : "if no client can connect, this service's keys do not match the broker's auth account: " +
-        "resend the accounts with cotal up or cotal space add";
+        `resend the accounts with ${setupCommand()}`;
 }
 
 const ratePerMinute = (perMinute: number): Rate => ({ burst: perMinute, perMinute });

@@ -12,6 +12,7 @@
 import { readFileSync } from "node:fs";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../shared/protocol/base/errors.ts";
 import { FACE_SETTING, type PublicEntry, listenersBySpace } from "./public-faces.ts";
+import { addedPort } from "../../shared/trust/added-spaces.ts";
 
 export type OperatorFace =
   | { readonly kind: "machine"; readonly port: number }
@@ -25,6 +26,7 @@ export type OperatorFace =
 
 export type OperatorFaceSettings = {
   readonly spaces: readonly string[];
+  readonly keys: string;
   readonly facePort: number;
   /** For containers: the address on which each space's loopback exchange listens. */
   readonly face: readonly PublicEntry[] | undefined;
@@ -34,7 +36,7 @@ export type OperatorFaceSettings = {
 
 /** Throws `bad-request` if the settings conflict. */
 export function operatorFaces(settings: OperatorFaceSettings): (space: string) => OperatorFace {
-  const { spaces, facePort: port, face: entries, faceCapability: file } = settings;
+  const { keys, facePort: port, face: entries, faceCapability: file } = settings;
   if ((entries === undefined) !== (file === undefined)) {
     throw badRequest(
       `${FACE_SETTING.face} and ${FACE_SETTING.capability} must be set together`,
@@ -42,9 +44,10 @@ export function operatorFaces(settings: OperatorFaceSettings): (space: string) =
     );
   }
   if (entries === undefined || file === undefined) return () => ({ kind: "machine", port });
-  const listeners = listenersBySpace(FACE_SETTING.face, spaces, entries);
+  const listeners = listenersBySpace(FACE_SETTING.face, settings, entries);
   return (space) => {
-    const listener = listeners.get(space);
+    const added = addedPort("auth", keys, space);
+    const listener = added === undefined ? listeners.get(space) : { host: "0.0.0.0", port: added };
     if (listener === undefined) return { kind: "machine", port: 0 };
     return { kind: "container", ...listener, capability: file.replaceAll("{space}", space) };
   };

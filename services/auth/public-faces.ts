@@ -13,6 +13,7 @@ import { badRequest } from "../../shared/protocol/base/errors.ts";
 import { SPACE_TOKEN } from "../../shared/protocol/base/grammar.ts";
 import type { TlsFiles } from "../../shared/service/http/tls.ts";
 import { TLS_SETTING } from "./edge/face-tls.ts";
+import { ADDED_SPACES, withAddedSpaces } from "../../shared/trust/added-spaces.ts";
 
 /** `port`, `face` (its addresses) and `capability` (its access secret's file) configure the loopback exchange. */
 export const FACE_SETTING = {
@@ -65,6 +66,7 @@ function isNetwork(text: string): boolean {
 
 export type PublicSettings = {
   readonly spaces: readonly string[];
+  readonly keys: string;
   readonly public: readonly PublicEntry[] | undefined;
   readonly publicTlsCert: string | undefined;
   readonly publicTlsKey: string | undefined;
@@ -74,10 +76,10 @@ export type PublicSettings = {
 
 /** Throws `bad-request` if the settings conflict. */
 export function publicFaces(settings: PublicSettings): (space: string) => PublicFace | undefined {
-  const { spaces, public: entries = [], publicProxies: proxies = [] } = settings;
+  const { public: entries = [], publicProxies: proxies = [] } = settings;
   if (entries.length === 0) return () => undefined;
   const files = tlsFiles(settings);
-  const faces = listenersBySpace(FACE_SETTING.public, spaces, entries);
+  const faces = listenersBySpace(FACE_SETTING.public, settings, entries);
   return (space) => {
     const listener = faces.get(space);
     if (listener === undefined) return undefined;
@@ -90,13 +92,13 @@ export function publicFaces(settings: PublicSettings): (space: string) => Public
 /** Throws `bad-request` if a space has two listeners, or if a listener matches no served space. */
 export function listenersBySpace(
   setting: string,
-  spaces: readonly string[],
+  { spaces, keys }: Pick<PublicSettings, "spaces" | "keys">,
   entries: readonly PublicEntry[],
 ): ReadonlyMap<string, Pick<PublicFace, "host" | "port">> {
   const listeners = new Map<string, Pick<PublicFace, "host" | "port">>();
   const invalid = (why: string, next: string): Error => invalidSetting(why, next, setting);
   for (const { host, port, space = onlySpace(spaces, invalid) } of entries) {
-    if (!spaces.includes(space) && !spaces.includes(EVERY_SPACE)) {
+    if (!withAddedSpaces("auth", keys, spaces).includes(space) && !spaces.includes(EVERY_SPACE)) {
       throw invalid(`it names ${space}, which is not served here`, "add it to COTAL_SPACES");
     }
     if (listeners.has(space)) throw invalid(`it names ${space} twice`, "give each space one listener");
@@ -105,9 +107,10 @@ export function listenersBySpace(
   return listeners;
 }
 
+/** Added spaces do not count, so that adding one never invalidates the settings of the first. */
 function onlySpace(spaces: readonly string[], invalid: (why: string, next: string) => Error): string {
-  const [only] = spaces;
-  if (only !== undefined && spaces.length === 1 && only !== EVERY_SPACE) return only;
+  const [only, second] = spaces.filter((space) => space !== ADDED_SPACES);
+  if (only !== undefined && second === undefined && only !== EVERY_SPACE) return only;
   throw invalid("an address has no space name, and several spaces may be served", "write it as space=address:port");
 }
 

@@ -11,6 +11,7 @@ import type { Connection } from "../../shared/broker/connection/connect.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
 import type { ReloadCredsAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
 import type { SystemUser } from "./keys.ts";
+import { setupCommand } from "../../shared/trust/deployment.ts";
 
 export type Reload = () => Promise<ReloadCredsAnswer>;
 
@@ -50,7 +51,7 @@ function inspectFile(profile: string, user: Pick<SystemUser, "isPresented" | "ex
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       `the credential file of ${profile} is invalid, or belongs to another lifecycle`,
-      "renew it with cotal up or cotal space add; if the file was recreated, restart the daemon",
+      `renew it with ${setupCommand()}; if the file was recreated, restart the daemon`,
     );
   }
 }

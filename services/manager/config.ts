@@ -69,6 +69,9 @@ const SETTINGS = {
   }),
 };
 
-export type ManagerSettings = SettingValues<typeof SETTINGS> & { readonly spaces: readonly string[] };
+export type ManagerSettings = SettingValues<typeof SETTINGS> & {
+  readonly spaces: readonly string[];
+  readonly keys: string;
+};
 
 export const managerConfig = defineServiceConfig("manager", DEFAULT_LIMITS, SETTINGS);

@@ -23,6 +23,7 @@ import { shuttingDownError } from "./errors.ts";
 import type { HostContext } from "./host/context.ts";
 import { claimInstance } from "./instance.ts";
 import { type SharedState, sharedState } from "./shared-state.ts";
+import { addedPort } from "../../shared/trust/added-spaces.ts";
 
 export type JoinedSpace = {
   readonly settings: ManagerSettings;
@@ -85,7 +86,8 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
   const workspace = project?.directory ?? resolve(fill(settingsTemplate.workspace));
   const personas = resolve(workspace, fill(settingsTemplate.personas));
   // The port of this space's loopback exchange.
-  const port = FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);
+  const port =
+    addedPort("manager", settingsTemplate.keys, space) ?? FIRST_EXCHANGE_PORT + settingsTemplate.spaces.indexOf(space);
   const exchange = fill(settingsTemplate.exchange).replace("{port}", String(port));
   return { ...settingsTemplate, workspace, personas, data: resolve(fill(settingsTemplate.data)), exchange };
 }

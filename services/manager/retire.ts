@@ -16,6 +16,7 @@ import { type HostContext, hostContext } from "./host/context.ts";
 import { supervise } from "./host/supervisor.ts";
 import { joinSpace } from "./join-space.ts";
 import { NO_TELEMETRY } from "./telemetry.ts";
+import { withAddedSpaces } from "../../shared/trust/added-spaces.ts";
 
 /**
  * `skipped-not-owned`: the agent belongs to another manager. `held`: the agent could not be retired, because its record
@@ -28,7 +29,7 @@ const RETIRE_MS = 60_000;
 
 /** Returns the function that opens each space. The process exits after the last one, or at the first failure. */
 export function retireAndExit({ values, end }: Context<ManagerSettings>): (scope: SpaceScope) => Promise<OpenedSpace> {
-  const remaining = new Set(values.spaces);
+  const remaining = new Set(withAddedSpaces("manager", values.keys, values.spaces));
   if (remaining.size === 0 || remaining.has("*"))
     throw badRequest("retiring agents needs a list of spaces", "name them in COTAL_SPACES");
   return async (scope) => {

@@ -4,6 +4,7 @@
  * ```
  * broker             before the broker starts: create its operator and the files that its configuration includes
  * spaces SPACE...    after it starts: create accounts, and put each daemon's keys in that daemon's volume
+ * add SPACE          the same for one more space, which the running daemons then serve (`added-spaces.ts`)
  * folders SPACE...   before a restore: create only the empty key folders
  * --root DIR         the parent of the volumes below (default: /)
  *
@@ -21,7 +22,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, lstatSync, mkdirSync, readFileSync, readlinkSync, symlinkSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
@@ -29,11 +30,12 @@ import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../
 import { spaceToken } from "../../shared/protocol/base/subjects.ts";
 import { readOrCreateFile, readOrCreateSecret, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
 import { DEV_ISSUER_FILES, loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
-import { FIRST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
+import { FIRST_ADDED_PORT, FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
 import { jsonObject } from "../../shared/trust/nats-jwt.ts";
 import { sweepStaged } from "../../shared/trust/staged-file.ts";
 import { withTrustLock, withInitialiserLock } from "./lock.ts";
 import { operatorConfigText } from "./server-config.ts";
+import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/trust/added-spaces.ts";
 
 const { values, positionals } = parseArgs({
   options: { root: { type: "string", default: "/" } },
@@ -59,6 +61,7 @@ async function sweep(names: readonly string[]): Promise<void> {
     for (const folder of [VOLUMES.broker, join(VOLUMES.desk, "run")]) sweepStaged(folder, all);
     for (const name of names) {
       sweepStaged(operatorState.space(name), all);
+      for (const daemon of DAEMON_NAMES) sweepStaged(join(VOLUMES.keys, daemon, name), (file) => file === ADDED_FILE);
       sweepStaged(
         join(VOLUMES.keys, "auth", name),
         (file) => file === ACCESS_SECRET_FILE || DEV_ISSUER_FILES.has(file),
@@ -97,8 +100,40 @@ function clusterText(brokers: readonly string[]): string {
 async function initSpaces(names: readonly string[]): Promise<void> {
   if (names.length === 0) throw badRequest("no space was given", "set COTAL_SPACES, for example to main");
   const tokens = names.map((text) => spaceToken(text.trim()));
-  await sweep(tokens);
-  for (const [n, name] of tokens.entries()) initSpace(name, FIRST_EXCHANGE_PORT + n);
+  const added = [...addedPorts()].filter(([name]) => !tokens.includes(name));
+  await sweep([...tokens, ...added.map(([name]) => name)]);
+  for (const [n, name] of tokens.entries()) {
+    initSpace(name, FIRST_EXCHANGE_PORT + n);
+    // A space that was added and is now listed takes its port from the list.
+    for (const file of addedFiles(name)) rmSync(file, { force: true });
+  }
+  for (const [name, port] of added) initAddedSpace(name, port);
+}
+
+async function addSpace([name = "", ...others]: readonly string[]): Promise<void> {
+  if (others.length > 0 || spaceToken(name) !== name)
+    throw badRequest("expected one space name", "use only letters, digits, _ and -");
+  if ((process.env["COTAL_SPACES"] ?? "").split(",").some((listed) => listed.trim() === name))
+    throw badRequest(`${name} is already in COTAL_SPACES`, "choose another name");
+  const ports = addedPorts();
+  const port = ports.get(name) ?? Math.max(FIRST_ADDED_PORT - 1, ...ports.values()) + 1;
+  if (port > LAST_EXCHANGE_PORT) throw badRequest("no exchange port is left for a space", "use another deployment");
+  await sweep([name]);
+  initAddedSpace(name, port);
+}
+
+/** The provisioner's file is written first, so a later run completes an interrupted one with the same port. */
+const addedFiles = (name: string): string[] =>
+  DAEMON_NAMES.map((daemon) => join(VOLUMES.keys, daemon, name, ADDED_FILE));
+
+function addedPorts(): Map<string, number> {
+  const keys = join(VOLUMES.keys, "provisioner", "{space}");
+  return new Map(addedSpaces("provisioner", keys).map((name) => [name, addedPort("provisioner", keys, name) ?? 0]));
+}
+
+function initAddedSpace(name: string, port: number): void {
+  initSpace(name, port);
+  for (const file of addedFiles(name)) writePrivate(file, String(port));
 }
 
 function linkFolders(name: string): void {
@@ -155,12 +190,13 @@ const [commandName = "", ...names] = positionals;
 const COMMANDS: Readonly<Record<string, () => Promise<void> | void>> = {
   broker: initBroker,
   spaces: () => initSpaces(names.flatMap((list) => list.split(","))),
+  add: () => addSpace(names),
   folders: () => names.map(spaceToken).forEach(linkFolders),
 };
 try {
   const run = Object.hasOwn(COMMANDS, commandName) ? COMMANDS[commandName] : undefined;
   if (run === undefined)
-    throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces or folders");
+    throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces, add or folders");
   await withInitialiserLock(VOLUMES.state, run);
 } catch (thrown) {
   const { code, message, next } = toCotalError(thrown);

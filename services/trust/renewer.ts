@@ -1,6 +1,8 @@
 /** Renews a container deployment's credential files. Its container mounts every key, and so is given no network. */
+import { renameSync, writeFileSync } from "node:fs";
 import { pause } from "../../shared/async/wait.ts";
 import { defineConfig, setting } from "../../shared/daemon/config.ts";
+import type { Health } from "../../shared/daemon/health.ts";
 import { runDaemon } from "../../shared/daemon/lifecycle.ts";
 import { COMMON_SETTINGS, SPACE_SETTINGS, line } from "../../shared/daemon/settings.ts";
 import type { Loop, LoopEnd } from "../../shared/daemon/supervise.ts";
@@ -10,11 +12,18 @@ import { renewSpaces } from "./renewal.ts";
 import { sweepTrust } from "./sweep.ts";
 
 const CHECK_MS = 600_000;
+const STATUS_MS = 3000;
 
 const config = defineConfig("COTAL_RENEWER_", {
   ...COMMON_SETTINGS,
   maxCredentialSeconds: SPACE_SETTINGS.maxCredentialSeconds,
   state: setting({ env: "COTAL_STATE", schema: line, doc: "The state directory with the keys.", example: "/state" }),
+  statusFile: setting({
+    env: "COTAL_RENEWER_STATUS_FILE",
+    schema: line.optional(),
+    doc: "A file to which it writes `ok` or `failing` every few seconds, so that it can be monitored without a network.",
+    example: "/status/status",
+  }),
 });
 
 async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
@@ -29,11 +38,23 @@ async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
   return { kind: "done" };
 }
 
+async function reportUntilStopped(file: string, health: Health, loop: Loop): Promise<LoopEnd> {
+  while (!loop.stopping.aborted) {
+    loop.ok();
+    writeFileSync(`${file}.new`, health.report().status);
+    renameSync(`${file}.new`, file);
+    await pause(STATUS_MS, loop.stopping);
+  }
+  return { kind: "done" };
+}
+
 void runDaemon({
   name: "renewer",
   config,
-  start: ({ values, supervise }) => {
+  start: ({ values, health, supervise }) => {
     supervise("renewal", (loop) => renewUntilStopped(values.state, loop), { capMs: renewalInterval(30_000) });
+    const { statusFile } = values;
+    if (statusFile !== undefined) supervise("status", (loop) => reportUntilStopped(statusFile, health, loop));
     return Promise.resolve({ stopIntake: () => undefined, drain: () => undefined });
   },
 });

@@ -140,7 +140,7 @@ export const SPACE_SETTINGS = {
     env: "COTAL_SPACES",
     schema: list,
     default: ["main"],
-    doc: "Comma-separated spaces to serve. `*` serves every space that has keys, including those added later.",
+    doc: "Comma-separated spaces to serve. `*` serves every space that has keys, including those added later. `+` serves those that `deploy/add-space` adds.",
     example: "main,lab",
   }),
   // Validated and documented here. `limitLifetime` applies it.

@@ -8,8 +8,9 @@ import { spacesWithKeys } from "../trust/daemon-folder.ts";
 import type { DaemonName } from "../trust/daemons.ts";
 import type { ServiceValues } from "./config.ts";
 import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
-import { superviseSpaces } from "./spaces.ts";
+import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
 import { violationTelemetry } from "./violations.ts";
+import { addedSpaces } from "../trust/added-spaces.ts";
 
 /** `summary` is logged once the space is being served. */
 export type OpenedSpace = { readonly summary: Fields };
@@ -30,10 +31,11 @@ export async function runService<Values extends ServiceValues>(
     const count = countServed(context.metrics);
     const violations = violationTelemetry(context.metrics);
     const open = setUp(context);
+    const discover = () => (spaces.includes(EVERY_SPACE) ? spacesWithKeys(keys) : addedSpaces(name, keys));
     const { stopIntake } = superviseSpaces({
       context,
       spaces,
-      ...(mode === "open" ? {} : { discover: () => spacesWithKeys(keys) }),
+      ...(mode === "open" ? {} : { discover }),
       open: async (hooks) => {
         const log = context.log.child({ space: hooks.space });
         const onServed: ScopeOptions["onServed"] = (event) => {

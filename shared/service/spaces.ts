@@ -11,6 +11,8 @@ import type { Loop, LoopEnd } from "../daemon/supervise.ts";
 import type { Context } from "../daemon/lifecycle.ts";
 import type { Fields, Log } from "../daemon/log.ts";
 import { renewalInterval } from "../trust/lifetimes.ts";
+import { ADDED_SPACES } from "../trust/added-spaces.ts";
+import { setupCommand } from "../trust/deployment.ts";
 
 /** In a list of spaces, matches every space, including those added later. */
 export const EVERY_SPACE = "*";
@@ -19,7 +21,7 @@ export const EVERY_SPACE = "*";
 const SCAN_MS = pollInterval(500);
 const renewalDelays = () => ({ ms: renewalInterval(60_000), retryMs: renewalInterval(pollInterval(5_000)) });
 
-const NO_SPACE_ADVICE = "create one with cotal up or cotal space add, or check this daemon's key folder";
+const NO_SPACE_ADVICE = `create one with ${setupCommand()}, or check this daemon's key folder`;
 
 export type ServedSpace = {
   /** Resolves with the cause when the space must be reopened. */
@@ -43,7 +45,7 @@ export type SpaceHooks = {
 export type SuperviseSpacesOptions<Values> = {
   readonly context: Pick<Context<Values>, "supervise" | "health" | "log">;
   readonly spaces: readonly string[];
-  /** Lists the current spaces, for `*`. Omitted if they cannot be discovered. */
+  /** Lists the current spaces, for `*` or `+`. Omitted if they cannot be discovered. */
   readonly discover?: () => readonly string[];
   readonly open: (hooks: SpaceHooks) => Promise<ServedSpace>;
   /** The delay after a successful renewal, and after a failed one. */
@@ -61,7 +63,9 @@ export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>)
     known.add(space);
     context.supervise(`space:${space}`, (loop) => runSpace(options, space, loop, open));
   };
-  if (spaces.includes(EVERY_SPACE) && discover !== undefined) {
+  const named = spaces.filter((space) => space !== EVERY_SPACE && space !== ADDED_SPACES);
+  for (const space of named) addSpace(space);
+  if (named.length < spaces.length && discover !== undefined) {
     let hasScanned = false;
     context.supervise("spaces", async (loop): Promise<LoopEnd> => {
       while (!loop.stopping.aborted) {
@@ -74,7 +78,6 @@ export function superviseSpaces<Values>(options: SuperviseSpacesOptions<Values>)
       return { kind: "done" };
     });
   }
-  for (const space of spaces) if (space !== EVERY_SPACE) addSpace(space);
   return {
     stopIntake: async () => {
       await Promise.all([...open.values()].map((space) => space.stopIntake()));
@@ -126,7 +129,7 @@ function explainAuthFailure(cause: unknown): unknown {
   return new CotalError(cause.code, cause.message, {
     next:
       "this daemon's keys do not match the broker's accounts: check its key folder and the broker's address, " +
-      "or resend the accounts with cotal up or cotal space add",
+      `or resend the accounts with ${setupCommand()}`,
     cause,
   });
 }

@@ -33,6 +33,7 @@ import {
   TransferWriterClaim,
 } from "../protocol/endpoint/views.ts";
 import { base64url, fromBase64url, jsonObject } from "./nats-jwt.ts";
+import { setupCommand } from "./deployment.ts";
 
 export const MAX_BEARER_BYTES = 16 * 1024;
 export const MAX_BEARER_SECONDS = 900;
@@ -130,7 +131,7 @@ export function bearerSigner(text: string): BearerSigner {
     };
   } catch {
     // Omit the cause, which might quote the key.
-    throw badRequest("not a private Ed25519 key with a kid", "restore the file, or run cotal up, which writes it");
+    throw badRequest("not a private Ed25519 key with a kid", `restore the file, or write it with ${setupCommand()}`);
   }
 }
 

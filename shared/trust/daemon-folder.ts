@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
 import { LIFECYCLE_UID, SPACE_TOKEN } from "../protocol/base/grammar.ts";
 import { DAEMONS, type DaemonName, daemonVariable } from "./daemons.ts";
+import { setupCommand } from "./deployment.ts";
 
 /** The files in the key folder of a daemon with signing keys. */
 export const KeyFile = {
@@ -59,7 +60,7 @@ export function keyFolder(daemon: DaemonName, pattern: string, space: string): K
       const problem = content === undefined ? "cannot be read" : "has invalid contents";
       throw new CotalError(ErrorCode.FailedPrecondition, `the ${DAEMONS[daemon].title}'s file ${file} ${problem}`, {
         outcome: Outcome.NotExecuted,
-        next: `run cotal up or cotal space add, which write these files; check ${daemonVariable(daemon, "KEYS")}`,
+        next: `write these files with ${setupCommand()}; check ${daemonVariable(daemon, "KEYS")}`,
       });
     }
   };

@@ -15,7 +15,7 @@ import { scratchDirectory } from "../compat/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { stopAllProcesses, eventually, textsOf } from "../support/cli.ts";
 import { type Compose, type Container, DAEMON_SERVICES, composeProject } from "../support/compose.ts";
-import { POLL, definePersonas, expectReviewSurvivesKills, servingSetup } from "../support/compose-team.ts";
+import { POLL, definePersonas, doctor, expectReviewSurvivesKills, servingSetup } from "../support/compose-team.ts";
 import { checkout } from "../support/documented.ts";
 import { expectServingExample } from "../support/serving/example.ts";
 import { expectAgentsIsolated } from "./isolation.ts";
@@ -29,8 +29,8 @@ const ALL_KEYS = { state: true, desk: true, ...Object.fromEntries(DAEMON_NAMES.m
 const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   trust: { state: true, "broker-trust": true, "broker-data": true },
   spaces: ALL_KEYS,
-  renewer: ALL_KEYS,
-  broker: { "broker-trust": false, "broker-data": true },
+  renewer: { ...ALL_KEYS, "renewer-status": true },
+  broker: { "broker-trust": false, "broker-data": true, "broker-status": true },
   provisioner: { "keys-provisioner": false },
   "auth-plane": { "keys-auth": false },
   "auth-edge": { "keys-auth": false },
@@ -38,7 +38,7 @@ const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   workflow: { "keys-workflow": false },
   serving: { "keys-serving": false },
   manager: { "keys-manager": false, managed: true, workspace: true },
-  proxy: {},
+  proxy: { "renewer-status": false, "broker-status": false },
   console: {},
   prometheus: { prometheus: true },
 };
@@ -130,6 +130,10 @@ test("the CLI runs in a container next to the exchange", async () => {
   expect(JSON.parse(out)).toMatchObject({ kind: "space", auth: "user" });
 });
 
+test("doctor checks the services that are not on the broker too", async () => {
+  await expect.poll(() => doctor(project), POLL).toMatch(/Checked: containers, delivery, .*serving/);
+});
+
 test("the image has the example workflow, and a compile cache that a daemon uses", async () => {
   const daemon = `node --max-semi-space-size=${DAEMONS.delivery.semiSpaceMib} services/delivery/main.ts`;
   const debug = `NODE_DEBUG_NATIVE=COMPILE_CACHE COTAL_DRAIN_MS=none ${daemon} 2>&1 | grep delivery/main.ts`;
@@ -164,7 +168,9 @@ test("the Serving guide's example starts one run per build", async () => {
 
 /** Waits until Prometheus has scraped exactly these instance counts, and one instance of each other daemon. */
 async function expectScraped(counts: Readonly<Record<string, number>>): Promise<void> {
-  const wanted = [...DAEMON_SERVICES, "prometheus"].flatMap((job) => Array<string>(counts[job] ?? 1).fill(`${job} up`));
+  const wanted = [...DAEMON_SERVICES, "proxy", "prometheus"].flatMap((job) =>
+    Array<string>(counts[job] ?? 1).fill(`${job} up`),
+  );
   await expect.poll(() => targets(project), POLL).toEqual(wanted.toSorted());
 }
 

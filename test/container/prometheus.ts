@@ -18,8 +18,11 @@ export function scrapeOften(copy: Checkout): void {
     replaceIn(copy, file, /(?<=_(?:interval|timeout): )\d+s/g, "2s");
 }
 
-/** Shortens the delay of the one-minute alerts. rules.test.ts checks the real delays. */
-export const alertSooner = (copy: Checkout): void => replaceIn(copy, "rules.yml", /for: 1m$/gm, "for: 20s");
+/** Shortens the delays of alerts, keeping the broker's alert first. rules.test.ts checks the real delays. */
+export function alertSooner(copy: Checkout, delay = "20s"): void {
+  replaceIn(copy, "rules.yml", / for: 15s$/gm, " for: 0s");
+  replaceIn(copy, "rules.yml", / for: (?:30s|45s|1m|2m)$/gm, ` for: ${delay}`);
+}
 
 export async function prometheusApi<T>(base: string, path: string): Promise<T> {
   const response = await fetch(`${base}/api/v1/${path}`);

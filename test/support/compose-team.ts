@@ -99,9 +99,8 @@ export async function expectReviewSurvivesKills(project: Compose, owner: Session
 }
 
 /** Prepares an empty directory on the host for the Serving guide's example. */
-export async function servingSetup({ compose, server, state }: Compose, directory: string): Promise<ExampleSetup> {
+export async function servingSetup({ server, state }: Compose, directory: string): Promise<ExampleSetup> {
   mkdirSync(join(directory, "node_modules"));
   symlinkSync(ROOT, join(directory, "node_modules", "cotal"));
-  const url = `http://${(await compose("port", "proxy", "7580")).trim()}`;
-  return { directory, server, url, env: { ...process.env, COTAL_STATE: state, COTAL_SERVER: server } };
+  return { directory, server, env: { ...process.env, COTAL_STATE: state, COTAL_SERVER: server } };
 }

@@ -25,6 +25,7 @@ import {
 } from "../../../shared/trust/callout.ts";
 import { type AdmissionOptions, type Verdict, decideAdmission } from "./admission.ts";
 import { type Denial, type DenialReason, denialLine, denials } from "./denials.ts";
+import { setupCommand } from "../../../shared/trust/deployment.ts";
 
 export type CalloutOptions = AdmissionOptions & {
   /** Must be connected as one of the auth account's callout users. */
@@ -81,7 +82,7 @@ export async function serveCallout(options: CalloutOptions): Promise<ServedCallo
   await options.nc.flush();
   if (subscription.isClosed()) {
     throw new CotalError(ErrorCode.PermissionDenied, "the broker rejected the callout subscription", {
-      next: "the auth account must list this user; run cotal up or cotal space add again",
+      next: `the auth account must list this user; run ${setupCommand()} again`,
     });
   }
   return {

@@ -70,7 +70,7 @@ const membershipUnknown = (id: string): CotalError =>
   notExecuted(
     ErrorCode.Unavailable,
     `cannot hold the plane through server ${id}: it did not report its JetStream group membership`,
-    "this is retried automatically; restart any server that was started before the last cotal up",
+    "this is retried automatically; restart any server that was started before the accounts last changed",
   );
 
 const ConnzResponse = z.looseObject({

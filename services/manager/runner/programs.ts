@@ -1,5 +1,6 @@
 /** The agent programs that presets start: where each comes from, and what it needs from the manager's environment. */
 import type { PresetName } from "../../../shared/agents/persona.ts";
+import { agentVariableAdvice } from "../../../shared/trust/deployment.ts";
 
 export type Program = {
   /** The executable, unless the persona has a `command`. */
@@ -36,7 +37,7 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
     package: "@google/gemini-cli",
     version: "0.72.0",
     variables: /^(?:GEMINI|GOOGLE)_/,
-    signIn: "set GEMINI_API_KEY before cotal up, or run gemini once to sign in",
+    signIn: `${agentVariableAdvice("GEMINI_API_KEY")}, or run gemini once to sign in`,
   },
   opencode: {
     program: "opencode",
@@ -50,7 +51,7 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
     package: "@qwen-code/qwen-code",
     version: "0.24.4",
     variables: /^(?:QWEN|OPENAI|DASHSCOPE)_/,
-    signIn: "set OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL before cotal up, or run qwen once to sign in",
+    signIn: `${agentVariableAdvice("OPENAI_API_KEY, OPENAI_BASE_URL and OPENAI_MODEL")}, or run qwen once to sign in`,
   },
   claude: {
     program: "claude-agent-acp",
@@ -58,7 +59,7 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
     package: "@agentclientprotocol/claude-agent-acp",
     version: "0.101.0",
     variables: CLAUDE_VARIABLES,
-    signIn: "set ANTHROPIC_API_KEY before cotal up",
+    signIn: agentVariableAdvice("ANTHROPIC_API_KEY"),
   },
   codex: {
     program: "codex-acp",
@@ -66,7 +67,7 @@ export const PROGRAMS: Readonly<Partial<Record<PresetName, Program>>> = {
     package: "@agentclientprotocol/codex-acp",
     version: "2.13.0",
     variables: /^(?:CODEX|OPENAI)_/,
-    signIn: "set OPENAI_API_KEY before cotal up, or run codex login",
+    signIn: `${agentVariableAdvice("OPENAI_API_KEY")}, or run codex login`,
   },
 };
 

@@ -23,7 +23,7 @@ function readUrl(path: string): string {
     throw notExecuted(
       ErrorCode.Unavailable,
       `cannot read the address of the token exchange from ${path}`,
-      "check that the auth service is running: cotal status",
+      "check that the auth service is running: cotal doctor",
     );
   }
 }

@@ -262,7 +262,7 @@ function unreachableError({ host }: URL, thrown: unknown, secrets: readonly (str
     outcome: Outcome.Unknown,
     next: /CERT|TLS|SSL|SIGNATURE/.test(code)
       ? "check its certificate's host name and validity dates; to trust a private CA, set NODE_EXTRA_CA_CERTS=FILE"
-      : "check that the auth service is running; for a local space, run cotal status",
+      : "check that the auth service is running; its operator can run cotal doctor",
     details: [{ kind: UNREACHABLE_DETAIL }],
   });
 }

@@ -61,7 +61,7 @@ export function noRespondersError(endpoint: string, label: string): CotalError {
   return new CotalError(ErrorCode.Unavailable, `no service is handling ${label} in this space`, {
     outcome: outcomeOf({ seen: "no-responders", onSentinel: true }),
     next: isCoreEndpoint(endpoint)
-      ? "start the space with cotal up, or run cotal status to see which service is down"
+      ? "run cotal doctor to see which service is down"
       : "run cotal endpoints to list registered endpoints, and ask this endpoint's operator to start it",
     details: [{ kind: NO_RESPONDERS }],
   });

@@ -155,7 +155,7 @@ function within<T>(pending: Promise<T>, label: string, deadlineMs: number): Prom
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       const { code, message } = callTimeoutError(label, deadlineMs);
-      reject(notExecuted(code, message, "the command was not sent; try again, or check the service with cotal status"));
+      reject(notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor"));
     }, timerDelay(deadlineMs));
     void pending.then(resolve, reject).finally(() => clearTimeout(timer));
   });

@@ -65,7 +65,7 @@ export async function requireRegistry(endpoint: string, read: Promise<ListedEndp
   } catch (thrown) {
     throw new CotalError(ErrorCode.FailedPrecondition, `cannot read the instances of ${endpoint} from the registry`, {
       outcome: Outcome.NotExecuted,
-      next: "the command was not sent; run cotal status to check the delivery service",
+      next: "the command was not sent; run cotal doctor to check the delivery service",
       cause: toCotalError(thrown),
     });
   }

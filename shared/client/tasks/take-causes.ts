@@ -10,7 +10,7 @@ export type TakeCause = "no-daemon" | "old-daemon" | "old-credential" | "no-answ
 export const TAKE_CAUSES: Readonly<Record<TakeCause, { readonly message: string; readonly next: string }>> = {
   "no-daemon": {
     message: "cannot take role requests: the delivery service is not running",
-    next: "start it with cotal up; the session retries automatically",
+    next: "cotal doctor says how to start it; the session retries automatically",
   },
   "old-daemon": {
     message: "cannot take role requests: the delivery service is too old",
@@ -22,7 +22,7 @@ export const TAKE_CAUSES: Readonly<Record<TakeCause, { readonly message: string;
   },
   "no-answer": {
     message: "cannot take role requests: the delivery service is not responding",
-    next: "check it with cotal status; the session retries automatically",
+    next: "check it with cotal doctor; the session retries automatically",
   },
   busy: {
     message: "cannot take role requests: the delivery service is busy",

@@ -16,6 +16,7 @@ import { dotForm, principal } from "../../protocol/base/principals.ts";
 import { AclRow, CredentialRow, GateRow, HeadRow, ledgerKey } from "../../protocol/ledger/rows.ts";
 import type { IssuedList } from "../../trust/issued.ts";
 import { type Holder, activateSelf } from "../lifecycle/daemon-lifecycle.ts";
+import { setupCommand } from "../../trust/deployment.ts";
 
 export type SkippedCredential = { readonly principal: string; readonly why: string };
 
@@ -80,7 +81,7 @@ async function findObstacle(
 ): Promise<string | undefined> {
   const gate = await readRow(ledger, "auth", ledgerKey.gate(uid), GateRow);
   if (gate?.value.state === "retired" || (gate?.value.state === "frozen" && gate.value.op.kind !== "activation")) {
-    return "its lifecycle was retired; run cotal up or cotal space add to create a new one for the operator";
+    return `its lifecycle was retired; run ${setupCommand()} to create a new one for the operator`;
   }
   const row = await readRow(ledger, "auth", ledgerKey.cred(uid, credentialId), CredentialRow);
   if (row?.value.state === "revoked") {

@@ -18,6 +18,8 @@ import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { cli } from "../../support/cli.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
+import { ADDED_FILE, addedPort, addedSpaces } from "../../../shared/trust/added-spaces.ts";
+import { DAEMON_NAMES, type DaemonName } from "../../../shared/trust/daemons.ts";
 
 const PROGRAM = join(import.meta.dirname, "..", "..", "..", "services", "trust", "initialise.ts");
 const DYING = join(import.meta.dirname, "..", "..", "support", "dying-writes.ts");
@@ -244,3 +246,16 @@ describe("A.05 the trust initialiser names bad input without quoting or repairin
     expect(readlinkSync(path)).toBe(join(at, "keys", "auth", "main"));
   });
 });
+
+test("an added space keeps its port, is completed by the next run, and can move to the list", async () => {
+  const ports = (daemon: DaemonName) => {
+    const keys = join(root, "keys", daemon, "{space}");
+    return addedSpaces(daemon, keys).map((space) => `${space} ${addedPort(daemon, keys, space)}`);
+  };
+  for (const name of ["one", "two", "one"]) await done(["add", name]);
+  rmSync(join(root, "keys", "auth", "two", ADDED_FILE));
+  expect(ports("auth")).toEqual(["one 7500"]);
+  await done(["spaces", "main,one"]);
+  expect(DAEMON_NAMES.map(ports)).toEqual(DAEMON_NAMES.map(() => ["two 7501"]));
+  expect(readFileSync(join(root, "desk", "run", "exchange-one.json"), "utf8")).toContain(":7481");
+}, 120_000);

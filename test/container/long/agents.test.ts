@@ -3,7 +3,7 @@
  *
  * The tests share one project and must run in order.
  */
-import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -141,7 +141,6 @@ async function restartApplication(owner: string): Promise<void> {
   await project.json("endpoint", "assign", "com.example.builds", "--owner", owner);
   const profile = join(caller, "ci.json");
   await project.json("serving", "policy", "builds", "ci", "--public-key", join(caller, "ci.pub"), "--profile", profile);
-  writeFileSync(profile, readFileSync(profile, "utf8").replace(/http[^"]+/, serving.url ?? ""));
   const application = execa("node", ["builds.mjs"], {
     cwd: caller,
     env: serving.env,

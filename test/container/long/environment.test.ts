@@ -78,6 +78,7 @@ test("removing the environment ends its agent, its manager and its container", a
 
 test("a failed creation says why, and leaves nothing behind", async () => {
   expect((await create("--network", "cotal-no-such-network")).err).toMatch(/docker run failed.*not found/);
+  expect((await create("--network", "none")).err).toMatch(/network none cannot reach the broker at 127.*ECONNREFUSED/);
   await expectNothingLeft();
 });
 

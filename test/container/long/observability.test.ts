@@ -91,7 +91,12 @@ type Rules = {
 };
 
 test("A.02 every target of the overlay is up, and every rule is evaluated without an error", async () => {
-  const wanted = [...DAEMON_SERVICES, "prometheus", ...(without.includes("broker-exporter") ? [] : ["broker"])];
+  const wanted = [
+    ...DAEMON_SERVICES,
+    "proxy",
+    "prometheus",
+    ...(without.includes("broker-exporter") ? [] : ["broker"]),
+  ];
   const scraped = async () => (await targets(project)).filter((target) => target !== "broker down");
   await expect.poll(scraped, POLL).toEqual(wanted.map((job) => `${job} up`).toSorted());
   const named = readFileSync(join(place.root, "deploy", "rules.yml"), "utf8").match(/alert: \w+/g) ?? [];

@@ -1,5 +1,5 @@
 /** Runs the example of docs/guides/serving.md against a running space that has the workflow host and the gateway. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished } from "vitest";
@@ -12,8 +12,6 @@ export type ExampleSetup = {
   /** The complete environment, with `COTAL_STATE` and, for a remote broker, `COTAL_SERVER`. */
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly server: string;
-  /** The gateway's address, if it differs from the one that it reports, as with a container's random port. */
-  readonly url?: string;
 };
 
 /** Avoids npm's start-up time for each command. */
@@ -22,7 +20,7 @@ const NPX = 'npx() { shift; node node_modules/cotal/cli/bin.js "$@"; }';
 const block = (text: string): string => blockWith("guides/serving.md", text);
 
 /** Checks that every retry prints the same run ID, and that exactly that run exists and does its work. */
-export async function expectServingExample({ directory, env, server, url }: ExampleSetup): Promise<void> {
+export async function expectServingExample({ directory, env, server }: ExampleSetup): Promise<void> {
   const options = { cwd: directory, env, extendEnv: false, stdin: "ignore" } as const;
   const shell = async (script: string): Promise<string> =>
     (await execa("bash", ["-eo", "pipefail", "-c", `${NPX}\n${script}`], options)).stdout;
@@ -36,8 +34,6 @@ export async function expectServingExample({ directory, env, server, url }: Exam
     await application;
   });
   await shell(block("serving policy"));
-  const profile = join(directory, "ci.json");
-  if (url !== undefined) writeFileSync(profile, readFileSync(profile, "utf8").replace(/http[^"]+/, url));
 
   const [runId = "", ...repeats] = (await shell(block("serving send"))).split("\n");
   expect(repeats).toEqual([runId, runId]);

@@ -67,8 +67,8 @@ describe("public faces", () => {
     expect(faces("third")).toBeUndefined();
   });
 
-  test("a bare address applies to the only space", () => {
-    const faces = facesOf({ COTAL_SPACES: "lab", COTAL_AUTH_PUBLIC: "127.0.0.1:8443" });
+  test.for(["lab", "lab,+"])("a bare address applies to the only space in %s", (spaces) => {
+    const faces = facesOf({ COTAL_SPACES: spaces, COTAL_AUTH_PUBLIC: "127.0.0.1:8443" });
     expect([faces("lab"), faces("main")]).toEqual([{ host: "127.0.0.1", port: 8443, proxies: [] }, undefined]);
   });
 

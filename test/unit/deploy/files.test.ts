@@ -12,14 +12,16 @@ const found = (pattern: RegExp, text: string): string[] => [
 ];
 
 const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
-  ["cluster.yml", "observability.yml", "public.yml", "second-space.yml", "space-daemons.yml"].includes(name),
+  ["alerts.yml", "cluster.yml", "observability.yml", "public.yml", "second-space.yml", "space-daemons.yml"].includes(
+    name,
+  ),
 );
 const compose = [textOf("docker-compose.yml"), ...overlays.map((name) => textOf("deploy", name))].join("\n");
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
   const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose);
   const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
-  expect(overlays.length).toBe(5);
+  expect(overlays.length).toBe(6);
   expect(documented.toSorted()).toEqual(read.toSorted());
   expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);
 });
@@ -78,7 +80,7 @@ describe("A.05 container configuration", () => {
   });
 
   test("every mounted file exists, and every volume and network is declared", () => {
-    const declared = found(/^ {2}([a-z0-9-]+):(?: \{.*\})?$/gm, compose);
+    const declared = found(/^ {2}([a-z0-9-]+):(?: [{&*].*)?$/gm, compose);
     // The operator's own certificate.
     const files = found(/(?:- |\[|")(\.\/[^:\s"]+):\//g, compose).filter((file) => file !== "./deploy/tls");
     expect(files.length).toBeGreaterThan(6);
@@ -139,7 +141,7 @@ describe("A.06 the three-broker overlay", () => {
 test("every overlay service has an image or builds on an existing service", () => {
   for (const name of overlays) {
     for (const [service, text] of servicesOf("deploy", name)) {
-      const isKnown = base.has(service) || /^ {4}(?:image: \S+:[\w.-]+$|extends: )/m.test(text);
+      const isKnown = base.has(service) || /^ {4}(?:image: \S+:[\w.-]+\}?$|extends: )/m.test(text);
       expect([name, service, isKnown]).toEqual([name, service, true]);
     }
   }
@@ -194,7 +196,7 @@ describe("alerts", () => {
 
   test("A.02 every daemon is scraped, with or without the overlay, and every alert job is a service", () => {
     const jobs = found(/job_name: ([a-z-]+)/g, textOf("deploy", "prometheus.yml"));
-    expect(jobs.toSorted()).toEqual([...DAEMONS, "manager", "prometheus"].toSorted());
+    expect(jobs.toSorted()).toEqual([...DAEMONS, "manager", "proxy", "prometheus"].toSorted());
     for (const job of DAEMONS)
       expect(textOf("deploy", "prometheus.yml")).toContain(`names: [${job}], type: A, port: 9464`);
     // The overlay's file adds only the broker.
