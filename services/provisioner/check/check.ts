@@ -5,6 +5,7 @@ import { isUpgrade } from "../../../shared/broker/streams/upgrade.ts";
 import { protocolFindings } from "../../../shared/protocol/endpoint/protocol-findings.ts";
 import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
 import { registryPage } from "../../../shared/serve/registry.ts";
+import { provisionerRestartCommand } from "../../../shared/trust/deployment.ts";
 import type { SpaceContext } from "../context.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";
@@ -89,7 +90,7 @@ function driftFinding(space: string, drift: Drift): Finding {
       check: "store shape",
       level: "error",
       message: `stream ${stream} is missing`,
-      next: "restore the broker's store from a backup, or run cotal down and cotal up to create an empty stream",
+      next: `restore the broker's store from a backup, or run ${provisionerRestartCommand()} to create an empty stream`,
     };
   }
   return {
@@ -97,7 +98,7 @@ function driftFinding(space: string, drift: Drift): Finding {
     level: "error",
     message: differs(stream, drift),
     next: isUpgrade(space, drift)
-      ? "an earlier version created it; run cotal down and cotal up to upgrade it"
+      ? `an earlier version created it; run ${provisionerRestartCommand()} to upgrade it`
       : "stop the daemons, revert the setting with nats stream edit as a store account user, and start them again",
   };
 }
