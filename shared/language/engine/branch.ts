@@ -54,6 +54,8 @@ export class Branch implements Context {
   /** True inside a scope that the journal records as finished, where no new step may start. */
   replaying = false;
   cancelled = false;
+  /** True if it was cancelled while it waited for its turn in a scope. It has then done nothing to clean up. */
+  cancelledInQueue = false;
   /** Interrupts whatever the branch is waiting for. */
   onCancel: (() => void) | undefined;
   /** How many scopes enclose this branch. */
@@ -73,6 +75,7 @@ export class Branch implements Context {
     this.meter.allocate(BRANCH_BYTES);
     const { calls, at, clock, replaying, cancelled } = this;
     const child = new Branch(this.walk, path);
+    child.cancelledInQueue = this.cancelledInQueue;
     child.#nesting = this.#nesting + 1;
     return Object.assign(child, { calls, at, clock, replaying, cancelled, depth: ++branchesStarted });
   }

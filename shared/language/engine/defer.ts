@@ -8,7 +8,7 @@
  */
 import { ProgramError, callable, fault } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
-import { type Branch, toStepError } from "./branch.ts";
+import { type Branch, CANCELLED, toStepError } from "./branch.ts";
 import { runEffect } from "./effects.ts";
 import { failure } from "./outcomes.ts";
 import { Step } from "./step.ts";
@@ -20,6 +20,7 @@ const DEFAULT_TIMEOUT_MS = 600_000;
 
 export function runDefer(args: Arguments, branch: Branch): undefined {
   if (branch.path.includes("/defer:")) throw fault("L4016", "a clean-up cannot register another clean-up");
+  if (branch.cancelledInQueue) throw CANCELLED;
   const step = new Step("defer", args, branch);
   if (!step.entry) step.begin({});
   // A migration must not add steps to a branch that has begun to clean up, and may have released its lock.

@@ -174,12 +174,14 @@ async function runArms(step: Step, arms: readonly Arm[], rules: Rules): Promise<
   const cancelAll = (): void => children.forEach((child) => child.cancel());
   step.branch.onCancel = cancelAll;
   const ended: (Ended | undefined)[] = arms.map(() => undefined);
+  const concurrency = Number(step.input["concurrency"] ?? Infinity);
   const queue = children.entries();
   let decided = false;
   const work = async (): Promise<void> => {
     for (const [index, child] of queue) {
       // A branch that began before a resume must run, so that its pending effects are cancelled.
       if (decided && !walk.lastSeqByPath.has(child.path)) continue;
+      if (index >= concurrency && child.cancelled && !walk.lastSeqByPath.has(child.path)) child.cancelledInQueue = true;
       const result = await runArm(arms[index] as Arm, child, rules);
       ended[index] = result;
       if (decided || (result.outcome.status !== "cancelled" && !decides(result, step, rules))) continue;
@@ -187,7 +189,6 @@ async function runArms(step: Step, arms: readonly Arm[], rules: Rules): Promise<
       cancelAll();
     }
   };
-  const concurrency = Number(step.input["concurrency"] ?? Infinity);
   await Promise.all(arms.slice(0, concurrency).map(work));
   walk.assertRunning();
   return ended.filter((result) => result !== undefined);

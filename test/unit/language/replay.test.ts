@@ -83,6 +83,15 @@ test("F2.09 random nested scopes with ties, failures and clean-ups give the same
   }
 }, 120_000);
 
+test("a cancelled fanOut starts no waiting item, although its running item ends normally", async () => {
+  const host = new TestHost();
+  await host.finish(`
+    const item = async () => { await cotal.defer(() => sleep("2s"), { name: "tidy" }); await sleep("1s"); };
+    await race({ items: () => fanOut([1, 2], item, { name: "each", concurrency: 1 }), limit: () => sleep("2s") });`);
+  const items = Object.keys(host.statuses()).flatMap((key) => /b:(\d)\/defer:tidy#0$/.exec(key)?.[1] ?? []);
+  expect(items).toEqual(["1"]);
+});
+
 test("F2.10 keys, hashes, request ids and draws follow the specification", async () => {
   const host = new TestHost();
   const result = await host.finish(`cotal.output(await parallel({ x: async () => {
