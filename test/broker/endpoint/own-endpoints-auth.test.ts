@@ -37,7 +37,7 @@ test("PA.08 both services of the space are listed, and the auth service describe
     .poll(async () => (await describedAuth().catch(() => undefined))?.registrationRevision, { timeout: 20_000 })
     .toBe(mine?.registrationRevision);
   const { clusters, commands } = await describedAuth();
-  expect(clusters.map(({ digest }) => digest)).toEqual(contract.clusterDigests);
+  expect(clusters.map(({ digest }) => digest).toSorted()).toEqual(contract.clusterDigests);
   expect(commands.map(({ name }) => name).toSorted()).toEqual([...contract.commands.keys()].toSorted());
 });
 
