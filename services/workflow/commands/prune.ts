@@ -8,10 +8,11 @@
  */
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { apiRequest } from "../../../shared/broker/api.ts";
-import { isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
+import { isCode, isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
 import { removeMatching, removeSubject } from "../../../shared/broker/storage/remove.ts";
 import { type PrunedRun, RetentionCommand } from "../../../shared/protocol/api/retention-contract.ts";
 import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
 import { LaunchRow, launchFilter } from "../../../shared/protocol/ledger/agent-rows.ts";
 import {
@@ -48,6 +49,9 @@ export async function pruneRuns(
   try {
     await deleteRuns(host, batch);
   } catch (error) {
+    // After a broker restart, the auth service needs a little room before it answers again.
+    if (isCode(error, ErrorCode.Unavailable))
+      await host.callProvisioner(RetentionCommand.ReleaseReserve, {}).catch(() => undefined);
     if (!isStoreFull(error)) throw error;
     // Only a purge needs no write. The store may be far above its limit, so purge as much as possible.
     await host.callProvisioner(RetentionCommand.ReleaseReserve, {});

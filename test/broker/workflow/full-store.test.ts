@@ -41,6 +41,15 @@ async function fill(): Promise<void> {
 const limitAccount = (bytes: number) =>
   runTrust(space.plane.state, "space", ["--space", "main", "--server", space.plane.server, `--disk-bytes=${bytes}`]);
 
+/** A daemon writes as it starts, and the earlier steps of these tests have used up the reserve that is kept for that. */
+async function untilDaemonsAnswer(): Promise<void> {
+  for (const command of [
+    ["actor", "list"],
+    ["run", "list", "--operator"],
+  ])
+    await expect.poll(() => space.plane.run(...command), POLL).toMatchObject({ code: 0 });
+}
+
 async function expectFull(): Promise<void> {
   for (const command of [["dm", "person", "hello"], ["ps"]]) {
     expect(await space.plane.run(...command)).toMatchObject({
@@ -75,6 +84,7 @@ test("a space that has filled its quota starts again, and can be pruned", async 
     withDaemons("manager", "workflow"),
   );
   await until("the test is connected again", () => storedBytes(store).then(Boolean, () => false), 60_000);
+  await untilDaemonsAnswer();
   await fill();
   await expectPruneFrees();
 });
@@ -100,7 +110,7 @@ test("a broker that has reached its own limit can be pruned", async () => {
   writeFileSync(file, readFileSync(file, "utf8").replace("jetstream {", limit));
   process.kill(pid, "SIGTERM");
   await until("the broker has restarted", () => ![pid, 0].includes(space.plane.pid("broker")), 60_000);
-  await expect.poll(() => space.plane.run("run", "list"), POLL).toMatchObject({ code: 0 });
+  await untilDaemonsAnswer();
   await until("the test is connected again", () => storedBytes(store).then(Boolean, () => false), 60_000);
   await fill();
   await expectFull();
