@@ -75,6 +75,10 @@ test.runIf(hasRelease).each([
     await upgraded.json("dm", bob, "to an old client", "--as", "alice");
     expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
     if (auth === "user") await expectActionRuns(upgraded, server, bob);
+    expect(await upgraded.json("limits", "set", "work", "--age", "1d")).toMatchObject([
+      { work: { retentionSeconds: 86_400 } },
+    ]);
+    expect((await upgraded.run("doctor")).stdout).not.toMatch(/allow_msg_ttl|max_msgs_per_subject/);
     await upgraded.json("down");
 
     const restored = cliAt(CHECKOUT, scratchDirectory());

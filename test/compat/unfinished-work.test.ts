@@ -166,6 +166,14 @@ async function expectClientWorks(cli: Cli) {
   expect(await last(cli, "despawn", "late")).toMatchObject({ name: "late" });
 }
 
+/** Needs the upgraded settings of the streams, and the operator's new permission. */
+async function expectPrunes(cli: Cli, { runId }: Stored) {
+  await cli.json("limits", "set", "work", "--age", "1s");
+  await expect.poll(() => cli.run("run", "show", runId), POLL).toMatchObject({ stderr: matching(/no run/) });
+  const finished = () => last(cli, "goal", ...AS_CI, "list");
+  await expect.poll(finished, POLL).toMatchObject({ state: "succeeded", error: { code: "expired" } });
+}
+
 test.runIf(hasRelease)(
   `the work in a state directory and a backup of ${SECOND_RELEASE} continues, and its CLI still works`,
   async () => {
@@ -193,6 +201,7 @@ test.runIf(hasRelease)(
     expect(await upgraded.run("doctor")).toMatchObject({ exitCode: 0 });
     renameSync(moved, release.root);
     await expectClientWorks(released);
+    await expectPrunes(upgraded, stored);
     await stop();
     await upgraded.json("down");
 
