@@ -65,7 +65,10 @@ export const CODES = {
   L4015: ["the value is not iterable", "use an array, a string, a Set or a Map; for a record, use `Object.entries`"],
   L4016: ["a built-in function failed", "check the arguments"],
   L4017: ["an array's length can only be reduced", "assign a whole number up to the current length, or use `push`"],
-  L4018: ["the value is not converted implicitly", "use a field, or `JSON.stringify`"],
+  L4018: [
+    "the value is not converted implicitly",
+    "use a field, `String(value)`, `JSON.stringify(record)`, or `[...value]` for a Map or Set",
+  ],
   L4019: ["the index is outside the array", "use `push` to add an element"],
   L4020: ["a method is used as a value", "call it, or wrap the call in an arrow function"],
   L4021: ["a field named `then` cannot hold a function", "rename the field"],

@@ -8,6 +8,7 @@ import type { Session } from "../../../shared/client/session/types.ts";
 import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
 import { CheckpointResponse } from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import type { AgentInfo } from "../../../shared/protocol/api/manager-shapes.ts";
+import { totalUsage } from "../../../shared/protocol/api/usage.ts";
 import { Change } from "../../../shared/protocol/api/workspace-contract.ts";
 import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
@@ -131,11 +132,10 @@ async function diffLines(context: Context, change: Change): Promise<string[]> {
 }
 
 function describeCost(agents: readonly AgentInfo[]): string {
-  const isCounted = agents.length > 0 && agents.every(({ tokens }) => tokens !== undefined);
-  const total = agents.reduce((sum, { tokens = 0 }) => sum + tokens, 0);
+  const { tokens } = totalUsage(agents);
   const isPriced = agents.some(({ cost }) => cost !== undefined);
   const costs = agents.map(({ agent, cost }) => `${formatCost(cost)} (${oneLine(agent)})`);
-  return `Cost: ${isPriced ? costs.join(" + ") : "unknown"}${isCounted ? `, for ${total} tokens` : ""}`;
+  return `Cost: ${isPriced ? costs.join(" + ") : "unknown"}${tokens === undefined ? "" : `, for ${tokens} tokens`}`;
 }
 
 async function ask(

@@ -54,8 +54,11 @@ function probe({ endpoints }: Session, name: string): Promise<string> {
 async function ownReport(session: Session): Promise<OperatorReport> {
   const [registered, runs, agents] = await Promise.all([
     session.endpoints.endpoints(),
-    // Ignore failures: the user may lack `run` or `spawn`, and `daemons` already shows a daemon that is down.
-    workflowFindings(session).catch(() => []),
+    // The user may lack `run` or `spawn`, and `daemons` already shows a daemon that is down.
+    workflowFindings(session).catch((thrown: unknown) => {
+      if (isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.PermissionDenied)) return [];
+      throw thrown;
+    }),
     managerFindings(session).catch(() => []),
   ]);
   // Counts of the messages waiting for this user, by part of the inbox (`tier`). An open space has no such counts.

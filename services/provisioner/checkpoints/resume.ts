@@ -105,7 +105,7 @@ async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint,
   );
 }
 
-/** A program that tests `value.approved` would take "no" for yes. An asker's own schema may give the field any type. */
+/** A program that tests `value.approved` would take "no" for yes. A checkpoint's schema may allow another type. */
 function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
   if (spec.approval === undefined || !isObject(value) || !Object.hasOwn(value, "approved")) return;
   const fields = isObject(spec.schema) ? spec.schema["properties"] : undefined;
