@@ -44,7 +44,7 @@ export type ExchangeOptions = {
   readonly idp: IdentityProvider;
   /** Verifies `dm-reader` ID tokens, which only allow reading one inbox. That view is disabled without it. */
   readonly dmReader?: DmReaderVerifier;
-  readonly authority: Pick<Authority, "enrol" | "check" | "verifyAgentSecret" | "chooseView">;
+  readonly authority: Pick<Authority, "enrol" | "assertNotTakenOver" | "check" | "verifyAgentSecret" | "chooseView">;
   /** Shared with this space's callout. */
   readonly limits: Pick<ConnectLimits, "limited">;
   readonly fullStore?: FullStore | undefined;
@@ -239,7 +239,8 @@ async function issueBearer(
   options: ExchangeOptions,
 ): Promise<FaceResponse> {
   const { authority, bearer, now, random, sentinel, servers } = options;
-  const { uid, credentialId, actor, rootExpires } = await authority.enrol(who, signIn);
+  const enrolled = await authority.enrol(who, signIn);
+  const { uid, credentialId, actor, rootExpires } = enrolled;
   const iat = Math.floor(now() / 1000);
   const exp = Math.min(
     iat + MAX_BEARER_SECONDS,
@@ -259,6 +260,7 @@ async function issueBearer(
   // Catch any change to the ledger made while the bearer was being signed.
   const checked = await authority.check(claims.act);
   if (!checked.ok) {
+    await authority.assertNotTakenOver(who, enrolled);
     throw new CotalError(checked.code, checked.reason, { next: "ask the operator of the space: cotal actor list" });
   }
   const { allowSubscribe, allowPublish, capabilities, role } = actor;

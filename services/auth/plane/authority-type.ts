@@ -125,6 +125,8 @@ export type Authority = {
    * be activated but the authority plane is unreachable.
    */
   readonly enrol: (who: Principal, signIn: SignIn) => Promise<EnrolledActor>;
+  /** Throws `unavailable` if a takeover has begun since `enrol` returned `enrolled`. */
+  readonly assertNotTakenOver: (who: Principal, enrolled: EnrolledActor) => Promise<void>;
   /** Verifies a managed agent's secret. Every mismatch throws the same `unauthenticated` error. */
   readonly verifyAgentSecret: (who: Principal, secret: string) => Promise<void>;
   /** Authorises a view and returns its bearer claim, without writing. Throws like `enrol` if the grant is unusable. */

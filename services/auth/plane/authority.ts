@@ -4,7 +4,7 @@ import { readActor } from "./actor-reads.ts";
 import { createAdministration } from "./actors.ts";
 import type { ActorAdministration, Authority } from "./authority-type.ts";
 import { createCheck } from "./check.ts";
-import { requireGrantedActor, enrol, verifyAgentSecret } from "./enrol.ts";
+import { assertNotTakenOver, requireGrantedActor, enrol, verifyAgentSecret } from "./enrol.ts";
 import { ownManagers } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { createRecordConnect } from "./record-connect.ts";
@@ -21,6 +21,7 @@ export function createAuthority(deps: PlaneDeps, read?: PlaneDeps["ledger"]["rea
     readActor: (who) => readActor(deps.ledger, who),
     // Concurrent enrolments of one actor would only conflict, so queue them.
     enrol: (who, signIn) => enqueue(dotForm(who), () => enrol(deps, enqueue, who, signIn)),
+    assertNotTakenOver: (who, enrolled) => assertNotTakenOver(deps, who, enrolled),
     verifyAgentSecret: (who, secret) => verifyAgentSecret(deps, who, secret),
     chooseView: async (who, by, request) => {
       const row = await requireGrantedActor(deps, who, by);

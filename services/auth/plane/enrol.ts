@@ -12,6 +12,7 @@
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { isCode } from "../../../shared/broker/errors.ts";
 import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
 import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
@@ -85,12 +86,41 @@ async function enrolOnce(
   await assertGranted(deps, row.value, who, signIn.by);
   if (signIn.by === "agent") assertSecret(row.value, signIn.secret);
   const { lifecycleUid: uid } = row.value;
-  const activeHead = await ensureActive(deps, row, who);
-  const credentialId = activeHead?.currentCredentialId ?? rootCredentialId(uid, activeHead?.processEpoch ?? 1);
+  const credentialId = rootOf(uid, await ensureActive(deps, row, who));
   const rootExpires = Math.floor(deps.now() / 1000) + limitLifetime(ROOT_LIFE_SECONDS);
-  await recordRootCredential(ledger, { principal: who, uid, credentialId, expires: rootExpires });
+  try {
+    await recordRootCredential(ledger, { principal: who, uid, credentialId, expires: rootExpires });
+  } catch (error) {
+    if (isCode(error, ErrorCode.FailedPrecondition)) await assertNotTakenOver(deps, who, { uid, credentialId });
+    throw error;
+  }
   return { uid, credentialId, actor: row.value, rootExpires };
 }
+
+/**
+ * Throws `unavailable` if a takeover is revoking this root credential or has replaced it. The grant survives a takeover,
+ * so the client must try again, whereas the ledger's own refusal would end its session.
+ */
+export async function assertNotTakenOver(
+  { ledger }: Pick<PlaneDeps, "ledger">,
+  who: Principal,
+  { uid, credentialId }: Pick<EnrolledActor, "uid" | "credentialId">,
+): Promise<void> {
+  // A takeover writes the head before it reopens the gate, so reading in this order cannot miss it.
+  const gate = (await readRow(ledger, "auth", ledgerKey.gate(uid), GateRow))?.value;
+  const head = (await readRow(ledger, "records", ledgerKey.head(who), HeadRow))?.value;
+  if (head?.state !== "active" || head.lifecycleUid !== uid) return;
+  const isRunning = gate?.state === "frozen" && gate.op.kind === "takeover";
+  if (!isRunning && rootOf(uid, head) === credentialId) return;
+  throw notExecuted(
+    ErrorCode.Unavailable,
+    `the credentials of ${dotForm(who)} were rotated during sign-in`,
+    "try again",
+  );
+}
+
+const rootOf = (uid: string, head: HeadRow | undefined): string =>
+  head?.currentCredentialId ?? rootCredentialId(uid, head?.processEpoch ?? 1);
 
 /** Activates the lifecycle if necessary. Returns its head, or `undefined` if the head was not active beforehand. */
 async function ensureActive(deps: PlaneDeps, row: Row<ActorRow>, who: Principal): Promise<HeadRow | undefined> {
