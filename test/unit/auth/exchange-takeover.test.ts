@@ -25,7 +25,7 @@ async function overlap(start, finish) {
   const { principal, uid } = await bearerOf(rig, "alice");
   const [revoked, released] = [Promise.withResolvers(), Promise.withResolvers()];
   let count = 0;
-  let takeover;
+  let takeover: Promise<number> | undefined;
   let previous = Promise.resolve();
   const step = async () => {
     const index = count++;
