@@ -59,7 +59,7 @@ export const SYNTAX_CODES = {
   ],
   L2032: [
     "a branch cannot change something created outside it",
-    "return a value from the branch and use the scope's result",
+    "return a value from the branch and use the scope's result; fill a cache before the scope; replace a pool of workers with `fanOut(items, body, { name, concurrency })`",
   ],
   L2033: ["only `ask` may run inside `once`", "move this step out of `once`"],
   L2034: ["a duration is invalid", 'write a whole number and a unit, such as "90m"'],

@@ -20,6 +20,7 @@ import {
   inherit,
   isPrimitive,
   setField,
+  unsupported,
 } from "../runtime/values.ts";
 import { type Node, identifierAt, keyName, writtenName } from "../syntax/tree.ts";
 import { type Closure, type Env, type Scope, chain, childScope, createEnv, sourceOf, variable } from "./scope.ts";
@@ -168,7 +169,8 @@ function parentClass(value: Value, context: Context): Eventual<Fn> {
     value instanceof Fn && value.traits?.construct ? construct(value, "the parent class", [""], context) : undefined;
   return after(sample, (instance) => {
     if (errorTypeOf(instance) !== undefined) return value as Fn;
-    throw fault("L4011", `a class can extend only a class or an error type, not ${describe(value)}`);
+    const raise = value instanceof Fn || value === null ? unsupported : fault;
+    throw raise("L4011", `a class can extend only a class or an error type, not ${describe(value)}`);
   });
 }
 

@@ -2,7 +2,7 @@
 import type * as ast from "acorn";
 import type { Eventual } from "../runtime/eventual.ts";
 import { SIZE } from "../runtime/meter.ts";
-import { type Context, type Value, fault } from "../runtime/values.ts";
+import { type Context, type Value, fault, unsupported } from "../runtime/values.ts";
 import { type FunctionNode, type Node, declarationsOf, positionOf, writtenName } from "../syntax/tree.ts";
 
 const UNINITIALISED = Symbol("uninitialised");
@@ -90,7 +90,7 @@ export function variable(node: ast.Identifier, innermost: Scope): Variable {
       const declaring = declaringEnv(env);
       // `depth` tells concurrent branches apart, not lexical scopes.
       if (declaring.context.depth < env.context.depth) {
-        throw fault("L2032", `a branch cannot change \`${writtenName(node)}\`, which is declared outside it`);
+        throw unsupported("L2032", `a branch cannot change \`${writtenName(node)}\`, which is declared outside it`);
       }
       declaring.slots[slot] = value;
     },

@@ -1,7 +1,7 @@
 /** Compiles a workflow's statements to closures. */
 import type * as ast from "acorn";
 import { keysOf } from "../library/members.ts";
-import { catchable } from "../runtime/catching.ts";
+import { catchable, withFinally } from "../runtime/catching.ts";
 import { type Eventual, after, iterate } from "../runtime/eventual.ts";
 import {
   type Context,
@@ -236,13 +236,10 @@ function compileTry({ block, handler, finalizer }: ast.TryStatement, outer: Scop
   }
   if (!finalizer) return body;
   const cleanUp = compileBlock(finalizer, outer);
-  return chain(
-    catching<Jump | ProgramError | undefined>(body, (error) => error),
-    (outcome, env) =>
-      after(cleanUp(env), (jump) => {
-        if (jump !== undefined) return jump;
-        if (outcome instanceof ProgramError) throw outcome;
-        return outcome;
-      }),
-  );
+  return (env) =>
+    withFinally(
+      () => body(env),
+      () => cleanUp(env),
+      env.context,
+    );
 }

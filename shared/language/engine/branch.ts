@@ -9,7 +9,7 @@ import { LIMITS } from "../limits.ts";
 import { STANDARD_LANGUAGE } from "../pins.ts";
 import { type Eventual, after, recover } from "../runtime/eventual.ts";
 import { Halt, type Meter } from "../runtime/meter.ts";
-import { type Context, ProgramError, type Value, describe, isPrimitive, isRecord } from "../runtime/values.ts";
+import { type Context, ProgramError, type Value, describe, isFatal, isPrimitive, isRecord } from "../runtime/values.ts";
 import { START } from "../syntax/tree.ts";
 import type { StepError } from "../types.ts";
 import type { Walk } from "./walk.ts";
@@ -45,6 +45,7 @@ export class Branch implements Context {
   depth = 0;
   calls = 0;
   at: Position = START;
+  fatal?: ProgramError;
   /** The run clock: the latest end of a step that this branch has awaited. */
   clock: number;
   /** How many random numbers this branch has generated. */
@@ -120,7 +121,7 @@ export class Branch implements Context {
     return recover<BranchOutcome<T>>(
       () => after(body(), (value) => ({ status: "ok", value })),
       (thrown) => {
-        if (thrown === CANCELLED) return { status: "cancelled" };
+        if (thrown === CANCELLED) return this.fatal ? { status: "failed", error: this.fatal } : { status: "cancelled" };
         const error = thrown instanceof ProgramError ? thrown : toHalt(thrown);
         error.at ??= this.at;
         if (error instanceof ProgramError) return { status: "failed", error };
@@ -137,6 +138,12 @@ function toHalt(cause: unknown): Halt {
   if (cause instanceof RangeError) return new Halt("L4101", undefined, { cause });
   return new Halt("L4000", `the workflow engine failed: ${toCotalError(cause).message}`, { cause });
 }
+
+/** The `kind` of a fatal error in the entry of a step whose code a replay skips. */
+export const FATAL_KIND = "uncatchable";
+
+export const hasFailedFatally = (outcome: BranchOutcome<unknown>, branch: Branch): boolean =>
+  outcome.status === "failed" && isFatal(outcome.error, branch);
 
 /** Summarises a thrown value, which can be anything, for the journal and for people. */
 export function toStepError({ value }: ProgramError): StepError {

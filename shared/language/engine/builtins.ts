@@ -5,7 +5,7 @@ import { describeUnsupported } from "../library/unsupported.ts";
 import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
 import { Halt } from "../runtime/meter.ts";
-import { type Fn, type Value, fault } from "../runtime/values.ts";
+import { type Fn, type Value, unsupported } from "../runtime/values.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import { freezeArguments } from "./boundary.ts";
@@ -87,13 +87,14 @@ const COTAL_FUNCTIONS = {
   child: effect("child"),
   defer: step("defer", runDefer),
   continueAsNew: builtin(([input = null], branch) => {
-    if (branch.path !== "") throw fault("L2032", "a branch cannot continue the run; return from the scope first");
+    if (branch.path !== "") throw unsupported("L2032", "a branch cannot continue the run; return from the scope first");
+    if (branch.fatal) throw branch.fatal;
     branch.walk.continued = { input: recordableJson(input, "input", branch) };
     // Unwinds the program without running its `catch` and `finally` blocks.
     throw CANCELLED;
   }, 1),
   output: builtin(([value], branch) => {
-    if (branch.depth > 0) throw fault("L2032", "a branch cannot set the run's output");
+    if (branch.depth > 0) throw unsupported("L2032", "a branch cannot set the run's output");
     branch.walk.output = recordableJson(value, "output", branch);
     return undefined;
   }, 1),

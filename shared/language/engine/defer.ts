@@ -6,9 +6,9 @@
  * 2. Cancelling the branch does not cancel its clean-ups. Only their own timeout does.
  * 3. A clean-up cannot change anything outside itself, so a replay can skip one that has settled.
  */
-import { ProgramError, callable, fault } from "../runtime/values.ts";
+import { callable, fault } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
-import { type Branch, CANCELLED, toStepError } from "./branch.ts";
+import { type Branch, CANCELLED, FATAL_KIND, hasFailedFatally, toStepError } from "./branch.ts";
 import { runEffect } from "./effects.ts";
 import { failure } from "./outcomes.ts";
 import { Step } from "./step.ts";
@@ -30,7 +30,7 @@ export function runDefer(args: Arguments, branch: Branch): undefined {
     if (step.settled) branch.walk.trace?.skipped.add(step.key);
     const { error, endedAt } = step.settled ?? (await perform(step, args, ending === "ok" ? "completed" : ending));
     branch.advanceClock(endedAt);
-    return error && new ProgramError(step.receive(error), step.key);
+    return error && step.errorFrom(error);
   });
 }
 
@@ -56,5 +56,6 @@ async function perform(step: Step, { local }: Arguments, ending: string) {
   const endedAt = Math.max((outcome.status === "cancelled" ? timer : body).clock, step.entry?.startedAt ?? 0);
   if (outcome.status === "ok") return step.settle({ status: "ok" }, endedAt);
   const reason = "error" in outcome ? toStepError(outcome.error).message : "it did not finish before its timeout";
-  return step.settle(failure("L4104", `the clean-up ${step.name} failed: ${reason}`), endedAt);
+  const kind = hasFailedFatally(outcome, body) ? FATAL_KIND : undefined;
+  return step.settle(failure("L4104", `the clean-up ${step.name} failed: ${reason}`, kind), endedAt);
 }

@@ -4,7 +4,7 @@
  */
 import { createError } from "../library/errors.ts";
 import { Duration } from "../library/duration.ts";
-import { catchable } from "../runtime/catching.ts";
+import { catchable, withFinally } from "../runtime/catching.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import {
   Fn,
@@ -17,10 +17,12 @@ import {
   describe,
   elementsOf,
   fault,
+  fieldOrMethod,
   isPrimitive,
   isRecord,
   setField,
   toNumber,
+  unsupported,
 } from "../runtime/values.ts";
 import { INTRINSIC } from "../syntax/async.ts";
 import type { Branch } from "./branch.ts";
@@ -40,6 +42,8 @@ function armsOf(sources: Value[], branch: Branch, wrap: (body: Fn) => Fn = (body
       add(body, []);
       continue;
     }
+    if (isRecord(list) && fieldOrMethod(list, "map"))
+      throw unsupported("L4014", "the list of a `Promise` call cannot come from a record's own `map`");
     if (isPrimitive(list) || isRecord(list)) throw fault("L4014", `${describe(list)} has no member "map"`);
     const items = elementsOf(list, branch);
     branch.meter.spend(items.length);
@@ -88,7 +92,7 @@ async function run(
 
 async function race(sources: Value[], branch: Branch): Promise<Value> {
   const arms = armsOf(sources, branch);
-  if (arms.length === 0) throw fault("L4016", "`Promise.race` of an empty list would never finish");
+  if (arms.length === 0) throw unsupported("L4016", "`Promise.race` of an empty list would never finish");
   return (await run("race", "first", arms, branch))[0];
 }
 
@@ -134,7 +138,7 @@ function promise([executor]: Value[], branch: Branch): Eventual<Value> {
     });
   const settlers = [settler((value) => value), settler((value) => new ProgramError(value))];
   return after((executor as Fn).call(settlers, branch), () => {
-    if (outcomes.length === 0) throw fault("L4016", "the timer did not call `resolve` or `reject`");
+    if (outcomes.length === 0) throw unsupported("L4016", "the timer did not call `resolve` or `reject`");
     return unwrap(outcomes[0]);
   });
 }
@@ -142,7 +146,7 @@ function promise([executor]: Value[], branch: Branch): Eventual<Value> {
 function timer([callback, delay, ...args]: Value[], branch: Branch): Eventual<Value> {
   const { call } = callable(callback, "the callback");
   const { data: duration } = Duration.safeParse(Math.max(0, toNumber(delay, branch) || 0));
-  if (duration === undefined) throw fault("L4016", "the delay is longer than 100 years");
+  if (duration === undefined) throw unsupported("L4016", "the delay is longer than 100 years");
   return after(runEffect("sleep", { name: "", input: { duration }, local: {} }, branch), () => call(args, branch));
 }
 
@@ -166,8 +170,10 @@ const FUNCTIONS: readonly (readonly [string, (args: Value[], branch: Branch) => 
   [
     "finally",
     ([start, handler], branch) =>
-      settle(start, branch, (outcome) =>
-        after(handler instanceof Fn ? handler.call([], branch) : undefined, () => unwrap(outcome)),
+      withFinally(
+        () => (start as Fn).call([], branch),
+        () => after(handler instanceof Fn ? handler.call([], branch) : undefined, () => undefined),
+        branch,
       ),
   ],
 ];

@@ -4,7 +4,8 @@
  * Invariants
  * 1. A scope ends only after all its branches have, so nothing that it started is still running.
  * 2. The deciding branch (a race's winner, or the first to fail) is chosen by run clock (the latest end time of a
- *    step that the branch awaited) and then by declaration order, never by the order of the host's results.
+ *    step that the branch awaited) and then by declaration order, never by the order of the host's results. A fatal
+ *    error comes before all others, so that no scope hides it.
  * 3. The scope's journal entry records that branch as `cancel.winner`, even if it failed, but records no results. A
  *    replay runs the deciding branch again, or all branches if there was none, so it detects changes inside them and
  *    the combined result has no size limit of its own.
@@ -29,7 +30,7 @@ import {
 import type { JournalEntry } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { copyResult, freezeArguments } from "./boundary.ts";
-import { type Branch, type BranchOutcome, CANCELLED, toStepError } from "./branch.ts";
+import { type Branch, type BranchOutcome, CANCELLED, hasFailedFatally, toStepError } from "./branch.ts";
 import { despawnWithin } from "./dispatch.ts";
 import { branchPath, digest } from "./journal.ts";
 import { Step } from "./step.ts";
@@ -141,7 +142,8 @@ export async function runScope(
   if (step.settled) ended = await replay(step, step.settled, arms, rules);
   else {
     const all = await runArms(step, arms, rules);
-    const [first] = all.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
+    const deciding = all.filter((each) => decides(each, step, rules)).sort((a, b) => a.clock - b.clock);
+    const first = deciding.find(({ outcome }) => hasFailedFatally(outcome, branch)) ?? deciding[0];
     const withdrawn = branch.standard ? await withdraw(step, all, first) : [];
     ended = decide(step, arms, all, first, withdrawn.length > 0 ? { withdrawn } : {});
   }

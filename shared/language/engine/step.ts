@@ -11,7 +11,7 @@ import { Halt, SIZE } from "../runtime/meter.ts";
 import { ProgramError, type Value, type ValueRecord, fault } from "../runtime/values.ts";
 import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
-import { type Branch, CANCELLED } from "./branch.ts";
+import { type Branch, CANCELLED, FATAL_KIND } from "./branch.ts";
 import { branchPath, digest, isInside, keyOf } from "./journal.ts";
 import { never } from "./walk.ts";
 
@@ -63,7 +63,9 @@ export class Step {
     // A new step comes after all recorded ones, so later `log` calls are not marked as replayed.
     branch.lastSeq = this.entry?.seq ?? Infinity;
     if (this.entry && this.entry.inputHash !== this.inputHash) throw this.diverged("was recorded with other arguments");
-    if (!this.entry && branch.replaying) throw this.diverged("is new in a scope that has already finished");
+    // After a fatal error, a branch ends as failed even if it is cancelled before this step of a `finally` block.
+    if (!this.entry && branch.replaying)
+      throw branch.fatal ? CANCELLED : this.diverged("is new in a scope that has already finished");
     branch.walk.trace?.reached.set(this.key, { line: this.line, input });
   }
 
@@ -145,8 +147,14 @@ export class Step {
   deliver({ status, result, error, endedAt, inherited }: JournalEntry): Value {
     if (status === "cancelled") throw CANCELLED;
     this.branch.advanceClock(inherited?.endedAt ?? endedAt);
-    if (status === "failed") throw new ProgramError(this.receive(error ?? null), this.key);
+    if (status === "failed") throw this.errorFrom(error);
     return this.receive(inherited?.result ?? result ?? null);
+  }
+
+  errorFrom(recorded: JournalEntry["error"]): ProgramError {
+    const error = new ProgramError(this.receive(recorded ?? null), this.key);
+    error.unsupported = (this.kind === "waitUntil" || this.kind === "defer") && recorded?.kind === FATAL_KIND;
+    return error;
   }
 
   /** Returns the program's own copy of a recorded value. */

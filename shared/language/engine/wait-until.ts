@@ -8,7 +8,7 @@ import type { Json } from "../../protocol/base/canonical.ts";
 import { assertRecordable, toJson } from "../runtime/data.ts";
 import { ProgramError, type Value, callable, describe, fault } from "../runtime/values.ts";
 import type { Arguments } from "./arguments.ts";
-import { type Branch, toStepError } from "./branch.ts";
+import { type Branch, FATAL_KIND, hasFailedFatally, toStepError } from "./branch.ts";
 import { recordCancelled } from "./dispatch.ts";
 import { record, runEffect } from "./effects.ts";
 import { branchPath } from "./journal.ts";
@@ -39,8 +39,10 @@ export async function runWaitUntil(args: Arguments, branch: Branch): Promise<Val
     branch.onCancel = () => child.cancel();
     const outcome = await child.run(() => observe(args, pause, child));
     if (outcome.status === "cancelled") throw recordCancelled(step);
-    if (outcome.status === "failed")
-      return record(step, { status: "failed", error: toStepError(outcome.error) }, child.clock);
+    if (outcome.status === "failed") {
+      const error = { ...toStepError(outcome.error), ...(hasFailedFatally(outcome, child) && { kind: FATAL_KIND }) };
+      return record(step, { status: "failed", error }, child.clock);
+    }
     const { value, final } = outcome.value;
     if (final) return record(step, { status: "ok", result: value }, child.clock);
     last = { n, at: child.clock, value };

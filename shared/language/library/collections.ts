@@ -13,7 +13,11 @@ import {
   callbackOf,
   created,
   cursorOf,
+  fault,
   isNullish,
+  isPrimitive,
+  isRecord,
+  unsupported,
 } from "../runtime/values.ts";
 import { cursorOver, iteratorMethods } from "./iterators.ts";
 import { type Method, type Methods, defineType, wrongType } from "./native.ts";
@@ -96,7 +100,7 @@ export function forEachOf(
 
 export function asEntry(entry: Value): Value[] {
   if (Array.isArray(entry)) return entry;
-  throw wrongType("a [key, value] pair", entry);
+  throw wrongType("a [key, value] pair", entry, isPrimitive(entry) ? fault : unsupported);
 }
 
 /** Implements `Map.groupBy`. `toKey` converts what the callback returns. */
@@ -155,7 +159,7 @@ function combining(
   combine: (self: Collection, other: Collection, select: Select) => Value[] | boolean,
 ): Method<Collection> {
   return (self, [other], context) => {
-    if (!(other instanceof Collection)) throw wrongType("a Set", other);
+    if (!(other instanceof Collection)) throw wrongType("a Set", other, isRecord(other) ? unsupported : fault);
     context.meter.read((self.entries.size + other.entries.size) * SIZE.element);
     const result = combine(self, other, (from, against, shared) =>
       [...from.entries.keys()].filter((key) => against.has(key, context) === shared),

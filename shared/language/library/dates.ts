@@ -6,10 +6,10 @@ import {
   type Value,
   assertWritable,
   created,
-  fault,
   primitive,
   toNumber,
   toText,
+  unsupported,
 } from "../runtime/values.ts";
 import { LOCALE_UNITS, withLocale } from "./locale.ts";
 import { type Hint, type Method, type Methods, callHost, charged, defineType, tableOf } from "./native.ts";
@@ -45,7 +45,7 @@ const ZONE = /\d.*(?<![a-z])(?:z|utc?|gmt|[ecmp][sd]t)(?![a-z])|\d:\d+(?:\.\d+)?
 
 /** Like `Date.parse`. The host would read a time without a zone in its own zone, so this adds one. */
 function parse(source: string, context: Context): number {
-  if (source.length > MAX_TEXT_LENGTH) throw fault("L4016", `a date exceeds ${MAX_TEXT_LENGTH} characters`);
+  if (source.length > MAX_TEXT_LENGTH) throw unsupported("L4016", `a date exceeds ${MAX_TEXT_LENGTH} characters`);
   context.meter.read(source.length ** 2);
   // The host ignores text in parentheses, and everything after a null character.
   const text = source.replace(/\([^()]*\)/g, " ");

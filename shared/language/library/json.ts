@@ -25,6 +25,7 @@ import {
   recordOf,
   toText,
   tooDeep,
+  unsupported,
 } from "../runtime/values.ts";
 import { Collection } from "./collections.ts";
 import { DateValue } from "./dates.ts";
@@ -40,6 +41,17 @@ function registerParsed(value: Value, context: Context, depth: number): void {
   const members = Object.values(created(value, context));
   if (!Array.isArray(value)) context.meter.allocate(members.length * SIZE.field);
   for (const member of members) registerParsed(member, context, depth + 1);
+}
+
+/** Like `registerParsed`, at any depth, so that text from outside cannot cause an error that a program cannot catch. */
+function registerAll(root: Value, context: Context): void {
+  const queue = [root];
+  for (const value of queue) {
+    if (!Array.isArray(value) && !isRecord(value)) continue;
+    const members = Object.values(created(value, context));
+    if (!Array.isArray(value)) context.meter.allocate(members.length * SIZE.field);
+    for (const member of members) if (!isPrimitive(member)) queue.push(member);
+  }
 }
 
 /** Calls the reviver for the members of `holder[key]`, and then for that value itself. */
@@ -67,7 +79,8 @@ function parse(name: string, text: string, reviver: Value, context: Context): Ev
   context.meter.allocateString(text.length);
   const value = parseJson(text) as Value;
   if (value === undefined) throw fault("L4016", `the argument of ${name} is not valid JSON`, "SyntaxError");
-  registerParsed(value, context, 1);
+  if (isExtended(context)) registerAll(value, context);
+  else registerParsed(value, context, 1);
   return reviver instanceof Fn ? revive(recordOf({ "": value }, context), "", reviver, context, 1) : value;
 }
 
@@ -77,9 +90,13 @@ type Format = {
   /** If set, only these fields are written. */
   readonly fields?: readonly string[] | undefined;
   readonly indent?: string;
+  /** Creates the error for a value that contains itself. */
+  readonly onCycle: typeof fault;
 };
 
-function write(root: Value, { replace, fields, indent = "" }: Format, context: Context): Eventual<string | undefined> {
+function write(root: Value, format: Format, context: Context): Eventual<string | undefined> {
+  const { replace, fields, indent = "", onCycle } = format;
+  const ancestors: Value[] = [];
   const parts: string[] = [];
   let length = 0;
   const add = (text: string): void => {
@@ -94,7 +111,8 @@ function write(root: Value, { replace, fields, indent = "" }: Format, context: C
     if (typeof value === "string") context.meter.flatten(value);
     if (isPrimitive(value) || value instanceof Fn) return add(isOmitted(value) ? "null" : JSON.stringify(value));
     if (value instanceof Instance) return add("{}");
-    if (depth > LIMITS.valueDepth) throw tooDeep("the value");
+    ancestors[depth] = value;
+    if (depth > LIMITS.valueDepth) throw tooDeep("the value", ancestors.indexOf(value) < depth ? onCycle : unsupported);
     context.meter.read(SIZE.object * 2);
     const keys = Array.isArray(value) ? undefined : (fields ?? Object.keys(value));
     let written = 0;
@@ -139,7 +157,7 @@ function stringify([root, replacer, space]: Value[], context: Context): Eventual
   }
   let indent = typeof space === "string" ? toText(space, context).slice(0, 10) : "";
   if (typeof space === "number") indent = " ".repeat(Math.min(10, Math.max(0, space)));
-  return write(root, { replace, fields, indent }, context);
+  return write(root, { replace, fields, indent, onCycle: fault }, context);
 }
 
 /** Returns what the log shows for a value that JSON would lose. */
@@ -162,7 +180,11 @@ export function display(value: Value, context: Context): string {
   if (errorTypeOf(value) && Object.keys(value).length === 0) return toText(value, context);
   const visible = toVisible(value, context);
   if (typeof visible === "string") return visible;
-  return write(visible, { replace: (_key, member) => toVisible(member, context) }, context) as string;
+  return write(
+    visible,
+    { replace: (_key, member) => toVisible(member, context), onCycle: unsupported },
+    context,
+  ) as string;
 }
 
 /** The standard language reports a value that a built-in cannot use as L4016. */

@@ -20,6 +20,7 @@ import {
   isRecord,
   setField,
   toText,
+  unsupported,
 } from "../runtime/values.ts";
 import { ARRAY_METHODS, EXTENDED_ARRAY_METHODS } from "./arrays.ts";
 import { MAP_METHODS, SET_METHODS } from "./collections.ts";
@@ -110,8 +111,13 @@ export function methodOf(self: Value, name: Value, context?: Context): Fn | unde
 }
 
 /** Returns what `self[key](...)` calls. */
-export const getMethod = (self: Value, key: Value, context: Context): Value =>
-  methodOf(self, key, context) ?? getMember(self, key, context);
+export function getMethod(self: Value, key: Value, context: Context): Value {
+  const method = methodOf(self, key, context) ?? getMember(self, key, context);
+  if (method === undefined && isExtended(context) && isRecord(self) && typeof key === "string")
+    if (key in Object.prototype && !Object.hasOwn(self, key))
+      throw unsupported("L4014", `a record has no method "${key}"`);
+  return method;
+}
 
 /** Converts a key to a number if it is numeric, and otherwise to a string. */
 function toIndexOrName(key: Value, context: Context): string | number {
@@ -124,6 +130,7 @@ function toIndexOrName(key: Value, context: Context): string | number {
 function errorMember(self: ValueRecord, name: string, context: Context): Value {
   const type = isExtended(context) ? errorTypeOf(self) : undefined;
   if (type === undefined || name === "name") return type;
+  if (name === "constructor") throw unsupported("L4014", 'an error has no member "constructor"; use its `name`');
   return name === "stack" ? toText(self, context) : undefined;
 }
 
@@ -148,30 +155,33 @@ export function getMember(self: Value, key: Value, context: Context): Value {
   }
   const property = propertyOf(self, String(name));
   if (property !== undefined) return property;
-  if (methodOf(self, name, context)) throw fault("L4020", `the method ${name} is used as a value`);
+  if (methodOf(self, name, context)) throw unsupported("L4020", `the method ${name} is used as a value`);
   const isAbsent = !(self instanceof Fn && (self.traits?.members || name === "prototype"));
   if (isExtended(context) && isAbsent && !(name in JAVASCRIPT_PROTOTYPES[kindOf(self)])) return undefined;
-  throw fault("L4014", `${describe(self)} has no member "${name}"`);
+  throw unsupported("L4014", `${describe(self)} has no member "${name}"`);
 }
 
 export function setMember(self: Value, key: Value, value: Value, context: Context): void {
   const name = toIndexOrName(key, context);
-  if (name === "__proto__") throw context.standard ? fault("L4014", 'cannot set "__proto__"') : fault("L1028");
+  if (name === "__proto__") throw context.standard ? fault("L4014", 'cannot set "__proto__"') : unsupported("L1028");
   if (isRecord(self)) {
     assertWritable(self, context);
     return setField(self, String(name), value, context);
   }
   if (self instanceof RegExpValue && name === "lastIndex") return assignLastIndex(self, value, context);
   if (!Array.isArray(self) || (typeof name === "string" && name !== "length")) {
-    throw fault(isNullish(self) ? "L4010" : "L4014", `cannot set "${name}" on ${describe(self)}`);
+    const raise = isPrimitive(self) ? fault : unsupported;
+    throw raise(isNullish(self) ? "L4010" : "L4014", `cannot set "${name}" on ${describe(self)}`);
   }
   assertWritable(self, context);
   if (typeof name === "string") {
-    if (typeof value !== "number" || !isWithin(value, self)) throw fault("L4017");
+    if (typeof value !== "number" || !isWithin(value, self))
+      throw (typeof value === "number" && value !== value >>> 0 ? fault : unsupported)("L4017");
     self.length = value;
     return;
   }
-  if (!isWithin(name, self)) throw fault("L4019", `cannot set index ${name} of an array of length ${self.length}`);
+  if (!isWithin(name, self))
+    throw unsupported("L4019", `cannot set index ${name} of an array of length ${self.length}`);
   if (name === self.length) context.meter.allocateElements(1, self.length);
   self[name] = value;
 }
@@ -198,7 +208,8 @@ export function deleteMember(self: Value, key: Value, context: Context): true {
   const name = toText(key, context);
   if (!isRecord(self)) {
     const advice = Array.isArray(self) ? "; use `splice`" : self instanceof Instance ? "; use its methods" : "";
-    throw fault(isNullish(self) ? "L4010" : "L4014", `cannot delete "${name}" of ${describe(self)}${advice}`);
+    const raise = isNullish(self) ? fault : unsupported;
+    throw raise(isNullish(self) ? "L4010" : "L4014", `cannot delete "${name}" of ${describe(self)}${advice}`);
   }
   if (!Object.hasOwn(self, name)) return true;
   assertWritable(self, context);

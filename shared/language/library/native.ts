@@ -17,8 +17,8 @@ import {
 export type Method<T> = (self: T, args: Value[], context: Context) => Eventual<Value>;
 export type Methods<T> = Readonly<Record<string, Method<T>>>;
 
-export const wrongType = (expected: string, value: Value): Error =>
-  fault("L4016", `expected ${expected}, not ${describe(value)}`);
+export const wrongType = (expected: string, value: Value, raise = fault): Error =>
+  raise("L4016", `expected ${expected}, not ${describe(value)}`);
 
 /** Makes the host's error one that a program can catch. Its message is not used, because it varies between hosts. */
 export function callHost<T>(name: string, call: () => T): T {

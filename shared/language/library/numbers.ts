@@ -4,9 +4,9 @@ import {
   type Native,
   type Value,
   type ValueRecord,
-  fault,
   primitive,
   toNumber,
+  unsupported,
 } from "../runtime/values.ts";
 import { LOCALE_UNITS, withLocale } from "./locale.ts";
 import {
@@ -31,7 +31,8 @@ const folding =
     args.reduce<number>((total, arg) => combine(total, toNumber(arg, context)), initial);
 
 function hypot(args: Value[], context: Context): number {
-  if (args.length > MAX_HOST_ARGUMENTS) throw fault("L4016", `hypot takes at most ${MAX_HOST_ARGUMENTS} arguments`);
+  if (args.length > MAX_HOST_ARGUMENTS)
+    throw unsupported("L4016", `hypot takes at most ${MAX_HOST_ARGUMENTS} arguments`);
   return Math.hypot(...args.map((arg) => toNumber(arg, context)));
 }
 

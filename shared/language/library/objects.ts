@@ -18,6 +18,7 @@ import {
   errorTypeOf,
   fault,
   fieldsOf,
+  frozenByProgram,
   isNullish,
   isPrimitive,
   isRecord,
@@ -26,6 +27,7 @@ import {
   toNumber,
   toText,
   tooDeep,
+  unsupported,
 } from "../runtime/values.ts";
 import { Collection, asEntry, createCollection, forEachOf, groupBy } from "./collections.ts";
 import { DateValue } from "./dates.ts";
@@ -58,7 +60,7 @@ function fromEntries([entries]: Value[], context: Context): Eventual<Value> {
 }
 
 function assign([target, ...sources]: Value[], context: Context): Value {
-  if (isPrimitive(target)) throw wrongType("a record", target);
+  if (isPrimitive(target)) throw wrongType("a record", target, isNullish(target) ? fault : unsupported);
   for (const source of sources) {
     const fields = fieldsOf(source, context);
     for (const key of keysOf(source, context)) setMember(target, key, fields[key], context);
@@ -71,13 +73,13 @@ function freeze([value]: Value[], context: Context): Value {
   if ((!isRecord(value) && !Array.isArray(value)) || !Object.isExtensible(value)) return value;
   assertWritable(value, context);
   keysOf(value, context);
-  Object.freeze(value);
+  frozenByProgram.add(Object.freeze(value));
   return value;
 }
 
 function emptyRecord([value]: Value[], context: Context): Value {
   if (isNullish(value)) return created({}, context);
-  if (isPrimitive(value)) throw wrongType("an object", value);
+  if (isPrimitive(value)) throw wrongType("an object", value, unsupported);
   return value;
 }
 
@@ -93,7 +95,7 @@ const OBJECT = defineType("Object", {
     assign,
     freeze,
     isFrozen: ([value]) => {
-      if (value instanceof Instance || value instanceof Fn) throw wrongType("a record or an array", value);
+      if (value instanceof Instance || value instanceof Fn) throw wrongType("a record or an array", value, unsupported);
       return !Object.isExtensible(value);
     },
     hasOwn: ([value, key], context) => hasOwnMember(present(value), key, context),
@@ -101,7 +103,7 @@ const OBJECT = defineType("Object", {
     groupBy: (args, context) => after(groupBy(args, context, toText), (groups) => fromEntries([groups], context)),
     create: ([prototype, fields], context) => {
       if (prototype === null && fields === undefined) return created({}, context);
-      throw fault("L4016", "records have no prototype, so only `Object.create(null)` is supported");
+      throw unsupported("L4016", "records have no prototype, so only `Object.create(null)` is supported");
     },
   },
 });
@@ -121,6 +123,8 @@ function from([source, callback, thisArg]: Value[], context: Context): Eventual<
   const result = created<Value[]>([], context);
   const add = (item: Value, index: number): Eventual<undefined> =>
     after(map ? map([item, index], context) : item, (mapped) => appendAll(result, [mapped], context));
+  if (typeof source === "number" || typeof source === "boolean" || source instanceof Fn)
+    throw wrongType("a list, or a record with a `length`", source, unsupported);
   if (!isRecord(source)) return after(forEachOf(source, context, add), () => result);
   const length = Math.max(0, Math.trunc(toNumber(source["length"], context)) || 0);
   // Above the limit, `allocateElements` throws.
@@ -151,7 +155,8 @@ function emptyCopy(value: Value & object, context: Context): Value & object {
 }
 
 function structuredClone(args: Value[], context: Context): Value {
-  if (args.length === 0 || args[1] !== undefined) throw fault("L4016", "structuredClone takes one argument");
+  if (args.length === 0 || args[1] !== undefined)
+    throw (args.length === 0 ? fault : unsupported)("L4016", "structuredClone takes one argument");
   const copies = new Map<Value, Value>();
   const clone = (value: Value, depth: number): Value => {
     context.meter.read(SIZE.field);

@@ -8,11 +8,12 @@ import {
   type Value,
   type ValueRecord,
   appendAll,
-  assertWritable,
   created,
   fault,
+  isOwned,
   recordOf,
   toText,
+  unsupported,
 } from "../runtime/values.ts";
 import { createIterator } from "./iterators.ts";
 import { type Methods, charged, defineType } from "./native.ts";
@@ -31,6 +32,9 @@ const FLAGS = new Map(
     sticky: "y",
   }),
 );
+
+export const SHARED_PATTERN = "a branch cannot change the `lastIndex` of a regular expression from outside it";
+export const SHARED_PATTERN_FIX = "remove the flag `g` or `y`, or create the regular expression inside the branch";
 
 export class RegExpValue extends Instance {
   readonly kind = "RegExp";
@@ -59,7 +63,7 @@ export class RegExpValue extends Instance {
   /** A branch may use a pattern from outside it as long as this stays the same, as it does for `replace` and `match`. */
   setLastIndex(index: number, context: Context): void {
     if (index === this.lastIndex) return;
-    assertWritable(this, context);
+    if (!isOwned(this, context)) throw unsupported("L2032", `${SHARED_PATTERN}; ${SHARED_PATTERN_FIX}`);
     this.lastIndex = index;
   }
 }
@@ -79,12 +83,22 @@ export function regExpProblem(source: string, flags: string): string | undefined
   }
 }
 
+function isValidInJavaScript(source: string, flags: string): boolean {
+  try {
+    RegExp(source, flags);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 export function createRegExp(source: string, flags: string, context: Context): RegExpValue {
   let pattern: Pattern;
   try {
     pattern = compilePattern(source, flags, context.meter);
   } catch (thrown) {
-    throw fault("L4016", describeProblem(source, flags, thrown), "SyntaxError");
+    const problem = describeProblem(source, flags, thrown);
+    throw (isValidInJavaScript(source, flags) ? unsupported : fault)("L4016", problem, "SyntaxError");
   }
   // The host escapes slashes and line ends in the source, and sorts the flags.
   const normal = new RegExp(source, flags);
@@ -229,6 +243,6 @@ export const REGEXP_METHODS: Methods<RegExpValue> = {
 };
 
 export function assignLastIndex(self: RegExpValue, value: Value, context: Context): void {
-  if (typeof value !== "number") throw fault("L4016", "lastIndex must be a number");
+  if (typeof value !== "number") throw unsupported("L4016", "lastIndex must be a number");
   self.setLastIndex(value, context);
 }

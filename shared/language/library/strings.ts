@@ -21,6 +21,7 @@ import {
   primitive,
   toNumber,
   toText,
+  unsupported,
 } from "../runtime/values.ts";
 import { LOCALE_UNITS, withLocale } from "./locale.ts";
 import {
@@ -41,8 +42,10 @@ type NativeMethods = Record<string, (...args: Primitive[]) => Primitive>;
 /** Calls JavaScript's method of that name. It receives only primitives, and none of these takes more than two. */
 function native(name: string, ...hints: Hint[]): Method<string> {
   return (self, args, context) => {
-    if (args[0] instanceof RegExpValue)
-      throw fault("L4016", `${name} does not take a regular expression; use \`test\``);
+    if (args[0] instanceof RegExpValue) {
+      const raise = /^includes$|With$/.test(name) ? fault : unsupported;
+      throw raise("L4016", `${name} does not take a regular expression; use \`test\``);
+    }
     const [first, second] = [primitive(args[0], context, hints[0]), primitive(args[1], context, hints[1])];
     return charged(
       callHost(name, () => (self as unknown as NativeMethods)[name]?.(first, second)),
@@ -220,7 +223,7 @@ export function toExplicitText(value: Value, context: Context): Eventual<string>
   if (method instanceof Fn) {
     return after(callbackOf(method, "toString", value)([], context), (text) => {
       if (isPrimitive(text)) return String(text);
-      throw fault("L4018", "toString must return a string");
+      throw unsupported("L4018", "toString must return a string");
     });
   }
   if (value instanceof Instance && !value.toPrimitive && value.kind !== "Iterator") return `[object ${value.kind}]`;

@@ -1,12 +1,64 @@
 /** Catches the errors that a program may handle. */
-import { type Eventual, recover } from "./eventual.ts";
-import { type Context, ProgramError, isRecord } from "./values.ts";
+import { type Eventual, after, recover } from "./eventual.ts";
+import {
+  type Context,
+  Fault,
+  ProgramError,
+  type ValueRecord,
+  errorTypeOf,
+  isExtended,
+  isFatal,
+  isRecord,
+  markAsError,
+  own,
+} from "./values.ts";
 
 /** What catching an exception costs in the run's computation budget. A simple statement costs 1. */
 const EXCEPTION_UNITS = 16;
 
-/** Runs `handle` if the body throws something that a program may catch. A `Halt` or a cancellation passes through. */
+/** Runs `handle` if the body throws something that a program may catch. */
 export function catchable<T>(
+  body: () => Eventual<T>,
+  handle: (error: ProgramError) => Eventual<T>,
+  context: Context,
+): Eventual<T> {
+  const unlessFatal = (error: ProgramError): Eventual<T> => {
+    if (isFatal(error, context)) throw error;
+    return handle(error instanceof Fault && isExtended(context) ? writable(error, context) : error);
+  };
+  return intercept(body, unlessFatal, context);
+}
+
+/** As in JavaScript, a handler may change the error, for example to extend its message. */
+function writable({ value, at }: Fault, context: Context): ProgramError {
+  const copy = markAsError(own({ ...(value as ValueRecord) }, context), errorTypeOf(value) ?? "Error");
+  return Object.assign(new ProgramError(copy), { at });
+}
+
+/** Implements `finally`. A result of `cleanUp`, or its error, replaces the body's outcome unless that is fatal. */
+export function withFinally<T>(
+  body: () => Eventual<T>,
+  cleanUp: () => Eventual<T | undefined>,
+  context: Context,
+): Eventual<T> {
+  const attempt = (run: typeof cleanUp) => intercept<T | ProgramError | undefined>(run, (error) => error, context);
+  return after(attempt(body), (outcome) => {
+    if (outcome instanceof ProgramError && isFatal(outcome, context)) {
+      context.fatal = outcome;
+      return after(attempt(cleanUp), (): never => {
+        throw outcome;
+      });
+    }
+    return after(cleanUp(), (result) => {
+      if (result !== undefined) return result;
+      if (outcome instanceof ProgramError) throw outcome;
+      return outcome as T;
+    });
+  });
+}
+
+/** A `Halt` or a cancellation passes through. */
+function intercept<T>(
   body: () => Eventual<T>,
   handle: (error: ProgramError) => Eventual<T>,
   context: Context,

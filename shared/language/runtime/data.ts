@@ -92,7 +92,7 @@ function copyAsJson(value: Value, path: (string | number)[], context: Context, f
   if (typeof value === "number" && Number.isFinite(value)) return value + 0;
   if (isPrimitive(value)) throw fault("L3041", `${path.join(".")} is ${value}, which is not JSON`);
   if (value instanceof Fn) throw fault("L3042", `${path.join(".")} is a function, which is not JSON`);
-  if (path.length > LIMITS.valueDepth) throw tooDeep(String(path[0]));
+  if (path.length > LIMITS.valueDepth) throw tooDeep(String(path[0]), fault);
   const copyMember = (member: Value, key: string | number): Json => {
     context.meter.allocate(typeof key === "number" ? SIZE.element : SIZE.field);
     if (typeof key === "string") assertFieldName(key, path, context);
@@ -126,7 +126,7 @@ export function measure(value: Value, context: Context, depth = 0): number {
   if (isPrimitive(value)) return typeof value === "string" ? value.length + 2 : 1;
   if (value instanceof Fn) throw fault("L3042");
   if (value instanceof Instance) throw fault("L3041", `${describe(value)} is not JSON`);
-  if (depth > LIMITS.valueDepth) throw tooDeep("the value");
+  if (depth > LIMITS.valueDepth) throw tooDeep("the value", fault);
   context.meter.read(SIZE.object * 2);
   let length = 1;
   if (Array.isArray(value)) for (const item of value) length += measure(item, context, depth + 1) + 1;

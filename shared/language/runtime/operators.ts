@@ -12,6 +12,7 @@ import {
   isNullish,
   isPrimitive,
   primitive,
+  unsupported,
 } from "./values.ts";
 
 /** Makes a call that the program wrote. `name` is the callee's text, for errors. */
@@ -26,7 +27,8 @@ export function invoke(target: Value, name: string, args: Value[], context: Cont
 
 export function construct(target: Value, name: string, args: Value[], context: Context): Eventual<Value> {
   const create = target instanceof Fn ? target.traits?.construct : undefined;
-  if (create === undefined) throw fault("L4011", `${name} cannot be used with \`new\``);
+  if (create === undefined)
+    throw (target instanceof Fn ? unsupported : fault)("L4011", `${name} cannot be used with \`new\``);
   return create(args, context);
 }
 

@@ -32,6 +32,8 @@ export type Context = {
   calls: number;
   /** The position of the current operation, for errors and journal entries. */
   at: Position;
+  /** The error that is ending the run, while `finally` blocks run for it. */
+  fatal?: ProgramError;
 };
 
 export type Native = (args: Value[], context: Context) => Eventual<Value>;
@@ -117,12 +119,14 @@ export const inherit = (instance: ValueRecord, find: (name: string) => Value): v
 export const fieldOrMethod = (record: ValueRecord, name: string): Value =>
   Object.hasOwn(record, name) ? record[name] : inheritedMethods.get(record)?.(name);
 
-/** Carries a value that the program can catch. */
+/** Carries a thrown value. The program can catch it, unless it `isFatal`. */
 export class ProgramError extends Error {
   readonly value: Value;
   /** The key of the failed step, if a step threw the value. */
   readonly step: string | undefined;
   at: Position | undefined;
+  /** Whether JavaScript would have run the code without this error. */
+  unsupported = false;
 
   constructor(value: Value, step?: string) {
     super("the program threw a value");
@@ -146,11 +150,24 @@ const ERROR_TYPES: Partial<Record<Code, string>> = {
   L4018: "TypeError",
 };
 
+/** An error that the engine raises. Its value is frozen. */
+export class Fault extends ProgramError {}
+
 export function fault(code: Code, message: string = CODES[code][0], type = ERROR_TYPES[code] ?? "Error"): ProgramError {
   // Without a copy, the start of a long message would keep all of it in memory.
   const text = message.length > LIMITS.messageLength ? structuredClone(truncate(message)) : truncate(message);
-  return new ProgramError(markAsError(Object.freeze({ code, kind: "runtime", message: text }), type));
+  return new Fault(markAsError(Object.freeze({ code, kind: "runtime", message: text }), type));
 }
+
+/** Like `fault`, for code that JavaScript would run. */
+export const unsupported = (...args: Parameters<typeof fault>): ProgramError =>
+  Object.assign(fault(...args), { unsupported: true });
+
+/**
+ * Whether the error must fail the run. A handler that was written for JavaScript does not expect it, and would continue
+ * with a wrong result. The standard language and older runs let a program catch it.
+ */
+export const isFatal = (error: ProgramError, context: Context): boolean => error.unsupported && isExtended(context);
 
 export const isPrimitive = (value: Value): value is Primitive => typeof value !== "object" || value === null;
 export const isNullish = (value: Value): value is null | undefined => value === null || value === undefined;
@@ -166,8 +183,8 @@ export function describe(value: Value): string {
   return typeof value === "object" ? "a record" : `a ${typeof value}`;
 }
 
-export const tooDeep = (name: string): Error =>
-  fault("L3041", `${name} contains itself or has more than ${LIMITS.valueDepth} levels`);
+export const tooDeep = (name: string, raise = unsupported): Error =>
+  raise("L3041", `${name} contains itself or has more than ${LIMITS.valueDepth} levels`);
 
 /**
  * Converts a value as JavaScript does, and accounts for reading it. Throws where the result would be useless, such as
@@ -194,7 +211,7 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
       return joinTexts(parts.filter(Boolean), ": ", context);
     }
   }
-  throw fault("L4018", `cannot convert ${describe(value)} to a string or number`);
+  throw unsupported("L4018", `cannot convert ${describe(value)} to a string or number`);
 }
 
 /** JavaScript would call these methods to convert the record. */
@@ -317,9 +334,12 @@ function contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {
   return Array.isArray(value) ? Object.values(value) : Object.getOwnPropertyNames(value).map((key) => value[key]);
 }
 
+/** The values that `Object.freeze` has frozen, as opposed to the engine. */
+export const frozenByProgram = new WeakSet<object>();
+
 export function assertWritable(value: object, context: Context): void {
-  if (!Object.isExtensible(value)) throw fault("L2031");
-  if (!isOwned(value, context)) throw fault("L2032");
+  if (!Object.isExtensible(value)) throw (frozenByProgram.has(value) ? fault : unsupported)("L2031");
+  if (!isOwned(value, context)) throw unsupported("L2032");
 }
 
 /** Sets an own field. JSON from outside may have a field named `__proto__`, which assignment would not create. */
@@ -332,7 +352,7 @@ export function setField(record: ValueRecord, key: string, value: Value, context
   if (key.length > LIMITS.fieldNameLength)
     throw new Halt("L4102", `a field name exceeds ${LIMITS.fieldNameLength} characters`);
   // JavaScript would treat such a record as a promise.
-  if (key === "then" && value instanceof Fn) throw fault("L4021");
+  if (key === "then" && value instanceof Fn) throw unsupported("L4021");
   if (Object.hasOwn(record, key)) context.meter.read(SIZE.field);
   else context.meter.allocate(SIZE.field);
   defineField(record, key, value);

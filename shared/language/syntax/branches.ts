@@ -2,6 +2,7 @@
  * Reports where concurrent branches differ from JavaScript: they cannot change what was created outside them (L2032),
  * and a scope cancels those that it no longer needs (L2101). The engine also refuses the writes that cannot be seen here.
  */
+import { SHARED_PATTERN, SHARED_PATTERN_FIX } from "../library/regexps.ts";
 import { INTRINSIC, builtinCalled, isInTry } from "./async.ts";
 import type { Binding, Bindings } from "./bindings.ts";
 import { type CallChecker, branchesOf, checkWorktrees } from "./calls.ts";
@@ -23,7 +24,8 @@ const RELEASED_MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice"])
 const ACCESSORS = new Set(["get", "at", "find", "findLast"]);
 const MAX_ALIASES = 8;
 
-const PROMISE_FIX = "return the value from the function, and use the array that the `Promise` call returns";
+const PROMISE_FIX =
+  "return the value from the function, and use the array that the `Promise` call returns; replace a pool of workers with `fanOut(items, body, { name, concurrency })`";
 
 /**
  * A function that runs in a branch. `shared` lists the parameters that hold outer values, where -1 is `this`.
@@ -64,15 +66,24 @@ export function checkBranches(bindings: Bindings, scopes: readonly PromiseScope[
     checkCancellation(name, call, catches, bindings, checker);
   }
   const found = new Map<Node, { name: string; isError: boolean; fix: string | undefined }>();
+  const searches = new Set<Node>();
   for (const visit of queue) {
     const { origin } = visit;
-    findWrites(visit, bindings, enqueue, (node, name, direct) => {
-      const isError =
-        origin === "promise" || (direct && (origin === "inline" || (origin === "named" && checker.standard)));
-      if (!found.get(node)?.isError)
-        found.set(node, { name, isError, fix: origin === "promise" ? PROMISE_FIX : undefined });
-    });
+    findWrites(
+      visit,
+      bindings,
+      enqueue,
+      (node, name, direct) => {
+        const isError =
+          origin === "promise" || (direct && (origin === "inline" || (origin === "named" && checker.standard)));
+        if (!found.get(node)?.isError)
+          found.set(node, { name, isError, fix: origin === "promise" ? PROMISE_FIX : undefined });
+      },
+      searches,
+    );
   }
+  // Only a warning, because a search that finds nothing changes nothing.
+  for (const node of searches) checker.warning("L2032", node, SHARED_PATTERN, SHARED_PATTERN_FIX);
   for (const [node, { name, isError, fix }] of found)
     (isError ? checker.error : checker.warning)(
       "L2032",
@@ -113,6 +124,7 @@ function findWrites(
   bindings: Bindings,
   enqueue: (fn: Node | undefined, shared: readonly number[], origin: Visit["origin"]) => void,
   report: (node: Node, name: string, direct: boolean) => void,
+  searches: Set<Node>,
 ): void {
   const nodes = nodesIn(fn);
   const inside = new Set(nodes);
@@ -161,6 +173,10 @@ function findWrites(
       // A record may have its own function named `push`, for example.
       if (isReleased || (MUTATORS.test(method) && !bindings.fields.has(method)))
         reportValue(callee, callee.object, isReleased);
+      if ((method === "test" || method === "exec") && isShared(callee.object)) {
+        const pattern = bindings.definitionOf(callee.object);
+        if (pattern?.type === "Literal" && /[gy]/.test(pattern.regex?.flags ?? "")) searches.add(callee);
+      }
       const definition = bindings.methodOf(method);
       if (definition && isShared(callee.object)) enqueue(definition, [-1, ...sharedArguments], "indirect");
     } else if (isOuter(bindings.of(callee))) enqueue(bindings.definitionOf(callee), sharedArguments, next);

@@ -68,8 +68,10 @@ test.each([
   ["L4020", "[].map;"],
   ["L4021", "({ then: log });"],
   ["L4024", "await waitUntil(() => 1, { name: 'w', every: '1s', deadline: '1m', terminal: (x) => x });"],
-])("F2.03 %s can be caught: %s", async (code, source) => {
-  expect(await evaluate(`try { ${source} } catch (error) { cotal.output([error.code]); }`)).toEqual([code]);
+])("F2.03 %s is thrown, and an old run can catch it: %s", async (code, source) => {
+  expect(await evaluate(source)).toBe(code);
+  const catching = `try { ${source} } catch (error) { cotal.output([error.code]); }`;
+  expect(await evaluate(catching, {}, { revision: 0 })).toEqual([code]);
 });
 
 test.each([
