@@ -115,6 +115,9 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
   ["COTAL_CONSOLE_ADDRESS", "unset", "A running console that `cotal console` signs in to. Overridden by `--url`."],
+  ["COTAL_DEPLOYMENT", "unset", "`compose` or `kubernetes`, so that hints name its commands. Both set it."],
+  ["COTAL_HELM_RELEASE", "unset", "`NAMESPACE/RELEASE`, for the `kubectl` commands in hints. The Helm chart sets it."],
+  ["COTAL_HELM_DAEMONS", "unset", "The daemons that `cotal doctor` expects to answer. The Helm chart sets it."],
   ["NO_COLOR", "unset", "Any value disables coloured output."],
   [
     "NODE_EXTRA_CA_CERTS",

@@ -14,12 +14,28 @@ export function deploymentOf(state?: string): Deployment {
   return state !== undefined && existsSync(composeFile(state)) ? "compose" : "local";
 }
 
+/** Whether the deployment starts this daemon, so that its silence is a fault even if it has never registered. */
+export function deploysDaemon(daemon: string, state?: string): boolean {
+  return {
+    local: false,
+    compose: true,
+    kubernetes: (process.env["COTAL_HELM_DAEMONS"] ?? "").split(",").includes(daemon),
+  }[deploymentOf(state)];
+}
+
+/** A kubectl command for one component of this Helm release. Other programs use the same component labels. */
+function kubectl(command: string, component: string): string {
+  const [namespace, release] = (process.env["COTAL_HELM_RELEASE"] ?? "").split("/");
+  const [scope, owner] = release === undefined ? ["", "name=cotal"] : [` -n ${namespace}`, `instance=${release}`];
+  return `kubectl${scope} ${command} -l app.kubernetes.io/${owner},app.kubernetes.io/component=${component}`;
+}
+
 /** The command that creates missing keys and credentials, and sends the accounts to the broker. */
 export function setupCommand(state?: string): string {
   return {
     local: "cotal up or cotal space add",
     compose: "docker compose run --rm --no-deps spaces",
-    kubernetes: "kubectl rollout restart statefulset -l app.kubernetes.io/component=trust",
+    kubernetes: kubectl("rollout restart statefulset", "trust"),
   }[deploymentOf(state)];
 }
 
@@ -28,18 +44,17 @@ export function provisionerRestartCommand(): string {
   return {
     local: "cotal down and cotal up",
     compose: "docker compose restart provisioner",
-    kubernetes: "kubectl rollout restart deployment -l app.kubernetes.io/component=provisioner",
+    kubernetes: kubectl("rollout restart deployment", "provisioner"),
   }[deploymentOf()];
 }
 
 /** What to do about a service that does not answer. Returns undefined unless it runs in a container. */
 export function containerAdvice(service: string, state?: string): string | undefined {
-  const selector = `-l app.kubernetes.io/component=${service}`;
   return {
     local: undefined,
     // Unlike `up`, `start` leaves the scale of each service as it is.
     compose: `read docker compose logs ${service}; if docker compose ps -a shows it stopped, run docker compose start`,
-    kubernetes: `see why with kubectl get pods ${selector} and kubectl logs ${selector}`,
+    kubernetes: `see why with ${kubectl("get pods", service)} and ${kubectl("logs", service)}`,
   }[deploymentOf(state)];
 }
 
@@ -48,6 +63,6 @@ export function agentVariableAdvice(names: string): string {
   return {
     local: `set ${names} before cotal up`,
     compose: `set ${names} in agents.env and run docker compose up -d --no-deps manager`,
-    kubernetes: `set ${names} in the manager's environment and run helm upgrade`,
+    kubernetes: `set ${names} in the Secret that the chart's value agents.envSecret names, and run ${kubectl("rollout restart statefulset", "manager")}`,
   }[deploymentOf()];
 }
