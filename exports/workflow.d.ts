@@ -37,6 +37,10 @@ declare namespace Cotal {
     supervise?: { restarts: number; window?: Duration } | { maxRestarts?: number; restartWindow?: Duration } | boolean;
     /** The manager that runs the agent. */
     placement?: { endpoint: "manager"; instanceId: string };
+    /** An absolute path inside the persona's working directory. It needs `placement`. */
+    cwd?: string;
+    /** Managers have only "pty". Any other fails the spawn. */
+    runtime?: string;
     events?: Data;
     /** Whether a fork of the run starts a new agent (the default) or uses this one. */
     onFork?: "respawn" | "adopt";

@@ -3,7 +3,7 @@ import { EndpointName, endpointSubjects } from "../protocol/endpoint/grammar.ts"
 import { submitterRows } from "./journal-profiles.ts";
 import { Account, type HolderScope, type Row, pub } from "./row.ts";
 
-const ACTIONS = ["spawn", "turn", "ask", "exec", "diff", "land"];
+const ACTIONS = ["spawn", "spawn-custom", "turn", "ask", "exec", "diff", "land"];
 export const SPAWNER_COMMANDS: readonly string[] = [
   "ps",
   "inspect",

@@ -80,6 +80,10 @@ export type EffectInputs = {
     permits?: { turns?: number; wallClock?: number };
     supervise?: Json;
     placement?: { endpoint: string; instanceId: string };
+    /** An absolute path on the manager that `placement` selects. */
+    cwd?: string;
+    /** The engine passes on only the one runtime that managers have. */
+    runtime?: string;
     /** Accepted for compatibility. It has no effect. */
     events?: Json;
     onFork?: "respawn" | "adopt";

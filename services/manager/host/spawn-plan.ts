@@ -1,11 +1,12 @@
 /** Turns a spawn request into an agent's record. It reserves nothing, so a rejected request leaves nothing behind. */
-import { resolve } from "node:path";
+import { isAbsolute, resolve } from "node:path";
 import { type Persona, defaultAgentName } from "../../../shared/agents/persona.ts";
 import type { SpawnArgs } from "../../../shared/protocol/api/manager-shapes.ts";
 import { channelPattern } from "../../../shared/protocol/base/channels.ts";
+import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
-import { directoryInWorkspace } from "../personas/defined.ts";
+import { directoryInWorkspace, directoryInside } from "../personas/defined.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import { agentIdOf } from "./claims.ts";
@@ -23,7 +24,8 @@ export async function planSpawn(
   const loaded = await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);
   // A persona file may name any directory, but a persona that a client defined must stay inside the workspace.
-  const cwd = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
+  const own = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
+  const cwd = args.cwd === undefined ? own : requestedDirectory(persona, own, args.cwd);
   const { preset } = checkLaunch(persona, cwd);
   return {
     v: 1,
@@ -44,6 +46,28 @@ export async function planSpawn(
     turnIds: [],
     approvals: [],
   };
+}
+
+/** A spawn may only narrow the persona's `own` directory, and must not change what it executes or permits. */
+function requestedDirectory({ name, command, permissionRules }: Persona, own: string, cwd: string): string {
+  const path = directoryInside(own, cwd);
+  if (path === undefined) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `cwd ${JSON.stringify(cwd)} is not a directory inside the working directory of the persona ${name}`,
+      "use an existing directory there, or change the persona's cwd",
+    );
+  }
+  const [program = "", ...words] = command ?? [];
+  const mayBeRelative =
+    (program.includes("/") && !isAbsolute(program)) || words.some((word) => !isAbsolute(word) && !word.startsWith("-"));
+  const field = mayBeRelative ? "command" : permissionRules?.length ? "permissionRules" : undefined;
+  if (field === undefined || path === directoryInside(own, ".")) return path;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `the ${field} of the persona ${name} could mean something else in another directory`,
+    "use a persona that has this directory as its cwd",
+  );
 }
 
 function withOverrides(persona: Persona, { role, model, variant, join = [], allow = [] }: SpawnArgs): Persona {

@@ -51,14 +51,19 @@ export async function storePersona(
   return changed;
 }
 
-/** Resolves a directory, following links. The error does not reveal whether a path outside the workspace exists. */
-export function directoryInWorkspace(workspace: string, cwd: string): string {
+/** Resolves a directory, following links. The result does not reveal whether a path outside `parent` exists. */
+export function directoryInside(parent: string, cwd: string): string | undefined {
   try {
-    const path = realpathSync(resolve(workspace, cwd));
-    if (isInside(realpathSync(workspace), path) && statSync(path).isDirectory()) return path;
+    const path = realpathSync(resolve(parent, cwd));
+    return isInside(realpathSync(parent), path) && statSync(path).isDirectory() ? path : undefined;
   } catch {
-    // Reported below.
+    return undefined;
   }
+}
+
+export function directoryInWorkspace(workspace: string, cwd: string): string {
+  const path = directoryInside(workspace, cwd);
+  if (path !== undefined) return path;
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `cwd ${JSON.stringify(cwd)} is not a directory in the manager's workspace`,

@@ -1,6 +1,6 @@
 /** The handlers of the `manager` endpoint. They authorise the caller, then ask the managers that have the agents. */
 import { isCode } from "../../../shared/broker/errors.ts";
-import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
+import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
 import * as shape from "../../../shared/protocol/api/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
@@ -19,6 +19,7 @@ import { workspaceHandlers } from "./workspace.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
+  ...handlersOf(CUSTOM_SPAWN_CLUSTER, { "spawn-custom": (args, action) => spawn(context, args, action) }),
   ...workspaceHandlers(context),
 });
 

@@ -7,8 +7,8 @@ import { isCode } from "../../../shared/broker/errors.ts";
 import {
   type AgentInfo,
   type AskArgs,
+  type CustomSpawnArgs,
   SPAWN_READINESS_MS,
-  type SpawnArgs,
   type TurnArgs,
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
@@ -68,7 +68,7 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   });
 }
 
-export async function spawn(context: RoutingContext, args: SpawnArgs, action: ActionContext): Promise<AgentInfo> {
+export async function spawn(context: RoutingContext, args: CustomSpawnArgs, action: ActionContext): Promise<AgentInfo> {
   const { principal, uid } = action.caller;
   if (args.run !== undefined && runActor(args.run) !== principal.actor) {
     throw notExecuted(ErrorCode.PermissionDenied, "only a workflow run can spawn agents for itself", "omit run");

@@ -11,7 +11,7 @@ import { type Call, callOn } from "../../../shared/client/rpc/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/client/rpc/endpoint-client.ts";
 import { createTransport } from "../../../shared/client/rpc/transport.ts";
 import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
+import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
 import { WORKSPACE_CLUSTER } from "../../../shared/protocol/api/workspace-contract.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
@@ -140,7 +140,7 @@ function createClient(connection: Connection, { space, identity: { owner, actor,
   const transport = createTransport({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
   const endpoints = createEndpointClient({ transport, validators });
   const call = callOn(transport);
-  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, WORKSPACE_CLUSTER);
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, WORKSPACE_CLUSTER, CUSTOM_SPAWN_CLUSTER);
   // The manager's contract is built in. For other endpoints, `published` looks up the contract that they registered.
   const [builtIn, published] = [
     createGoals({ ...sender, transport }),

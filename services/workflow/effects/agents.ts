@@ -14,7 +14,8 @@ import {
   AgentFailure,
   AgentInfo,
   AskResult,
-  SpawnArgs,
+  CustomSpawnArgs,
+  type SpawnArgs,
   TurnResult,
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { AGENT_USAGE, Usage } from "../../../shared/protocol/api/usage.ts";
@@ -72,13 +73,15 @@ export const spawn: Effect<"spawn"> = {
   },
   advance: async (run, request) => {
     const { persona, worktree, role } = request.input;
-    const args = SpawnArgs.safeParse(spawnArgs(run, request));
+    const args = CustomSpawnArgs.safeParse(spawnArgs(run, request));
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
     // A worktree that an earlier release created cannot be adopted, so the fork gets a new one, as it did then.
     await adoptWorktree(run, worktree).catch((thrown: unknown) => {
       if (toCotalError(thrown).code !== ErrorCode.NotFound) throw thrown;
     });
-    const goal = await advanceGoal(run, { ...request, endpoint }, "spawn", args.data);
+    // Managers of earlier releases serve only `spawn`.
+    const command = args.data.cwd === undefined ? "spawn" : "spawn-custom";
+    const goal = await advanceGoal(run, { ...request, endpoint }, command, args.data);
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
     if (goal.state === "uncertain") return followSlowStart(run, goal, handle);
@@ -109,7 +112,7 @@ async function followSlowStart(
 }
 
 function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
-  const { persona, model, variant, role, worktree, permits, supervise, placement } = input;
+  const { persona, model, variant, role, worktree, permits, supervise, placement, cwd } = input;
   const conclaves = conclaveChannel(row.runId, ">");
   const { allowSubscribe, allowPublish } = admission.ceiling;
   return {
@@ -120,6 +123,7 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
     role,
     worktree,
     on: placement?.instanceId,
+    cwd,
     supervise: supervisionOf(supervise),
     permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
     // Let the agent use this run's conclave channels, if the run itself may both read and post to them.

@@ -3,6 +3,7 @@
  * of the program, and `step.deliver` returns or throws a journal entry's outcome to the program.
  */
 import { isObject } from "../../protocol/base/json.ts";
+import { spawnProblem } from "../library/spawn-options.ts";
 import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
 import { type Value, fault, isRecord } from "../runtime/values.ts";
@@ -25,6 +26,8 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => {
     if (kind === "turn" || kind === "ask") return takeTurn(step);
+    const problem = kind === "spawn" && !branch.cancelled && !wasDispatched(step) && spawnProblem(step.input);
+    if (problem) return record(step, failure("L4000", problem, branch.standard ? "handler-fault" : "bad-request"));
     const { worktree } = step.input;
     if (kind === "spawn" && branch.standard && typeof worktree === "string") return spawnAlone(step, worktree);
     const isChecked = kind === "despawn" && !branch.cancelled;

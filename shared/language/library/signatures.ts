@@ -138,8 +138,10 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
         code: "L3048",
         legacy: false,
       },
+      cwd: { schema: z.string().min(1).max(4096), legacy: false },
+      runtime: { schema: Label, legacy: false },
     },
-    ["persona", "model", "variant", "worktree", "role", "join", "placement"],
+    ["persona", "model", "variant", "worktree", "role", "join", "placement", "cwd"],
   ),
   turn: signature({ agent }, { name, prompt: text, deadline: timeLimit }, ["agent", "deadline", "prompt"]),
   ask: signature(

@@ -13,9 +13,6 @@ export function describeUnsupported(callee: string, [first, options]: readonly u
   if (callee !== "spawn") return undefined;
   if (has(first, "prompt") && !has(first, "persona"))
     return "an inline persona is not supported; define the persona first, and pass its name";
-  if (has(options, "cwd"))
-    return "the option `cwd` is not supported; use `worktree`, or choose a manager with `placement`";
-  if (has(options, "runtime")) return "the option `runtime` is not supported; the persona says how its agent runs";
   if (standard && isObject(options) && options["events"] === false)
     return "`events: false` is not supported in language 2; remove the option";
   return undefined;

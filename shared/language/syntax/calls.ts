@@ -18,6 +18,7 @@ import {
   isBranchKey,
   signatureFor,
 } from "../library/signatures.ts";
+import { spawnProblem } from "../library/spawn-options.ts";
 import { isStandardName } from "../library/step-name.ts";
 import { describeUnsupported } from "../library/unsupported.ts";
 import { type Node, type Report, type Reporter, childrenOf, isFunction, keyName } from "./tree.ts";
@@ -90,6 +91,8 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
   checkArguments(name, signatureFor(signature, { standard: checker.standard, legacy: false }), call, checker);
   if (name === "parallel" || name === "race") checkBranches(first, checker);
+  const problem = name === "spawn" && second && hasKnownKeys(second) && spawnProblem(outline(second));
+  if (problem) checker.warning("L4000", second, `this spawn will fail: ${problem}`, "correct or remove the option");
   if (name === "fanOut") checkFanOut(call, checker);
   if (name === "checkpoint" && third) checkCheckpoint(third, checker);
   if (name === "waitUntil" && second && checker.standard) {
@@ -102,7 +105,7 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
 }
 
 /** Returns a record literal's fields, with `true` for those that are computed. */
-const outline = (node: Node): object =>
+const outline = (node: Node): Record<string, unknown> =>
   Object.fromEntries(propertiesOf(node).map(([key, value]) => [key, literalValue(value) ?? true]));
 
 function checkCheckpoint(options: Node, { error, warning, standard }: CallChecker): void {

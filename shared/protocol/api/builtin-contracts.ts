@@ -13,7 +13,7 @@ import { READS_CLUSTER } from "./reads-contract.ts";
 import { STATE_CLUSTER } from "./state-contract.ts";
 import { WORKFLOW_CLUSTER } from "../run/contract.ts";
 import { SERVING_CLUSTER } from "../serving/contract.ts";
-import { MANAGER_CLUSTER } from "./manager-contract.ts";
+import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "./manager-contract.ts";
 import { WORKSPACE_CLUSTER } from "./workspace-contract.ts";
 import { ANCHOR_CLUSTER } from "../signed/anchor-contract.ts";
 import { TRAIT_CLUSTER } from "../signed/trait-contract.ts";
@@ -46,7 +46,14 @@ const CLUSTERS = {
     IDENTITY_RETENTION_CLUSTER,
   ],
   [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
-  [EndpointName.Manager]: [MANAGER_CLUSTER, ATTACH_CLUSTER, REMOTE_CLUSTER, TRANSFER_CLUSTER, WORKSPACE_CLUSTER],
+  [EndpointName.Manager]: [
+    MANAGER_CLUSTER,
+    ATTACH_CLUSTER,
+    REMOTE_CLUSTER,
+    TRANSFER_CLUSTER,
+    WORKSPACE_CLUSTER,
+    CUSTOM_SPAWN_CLUSTER,
+  ],
   [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
   [EndpointName.Serving]: [SERVING_CLUSTER],
 } as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;

@@ -36,3 +36,11 @@ export const MANAGER_CLUSTER = defineCluster({
     { name: "peer", ...write, input: shape.PeerArgs, output: shape.PeerAnswer },
   ],
 });
+
+export const CUSTOM_SPAWN_CLUSTER = defineCluster({
+  urn: "ai.cotal.custom-spawn.v1",
+  revision: 1,
+  commands: [
+    { name: "spawn-custom", ...journal, action: untilReady, input: shape.CustomSpawnArgs, output: shape.AgentInfo },
+  ],
+});

@@ -52,6 +52,13 @@ export const SpawnArgs = z.strictObject({
 });
 export type SpawnArgs = z.infer<typeof SpawnArgs>;
 
+/** The argument of `spawn-custom`. Released clients fix the schema of `spawn`, so it cannot gain these fields. */
+export const CustomSpawnArgs = SpawnArgs.extend({
+  /** The working directory, which must be inside the persona's own. */
+  cwd: z.string().min(1).max(4096).optional(),
+});
+export type CustomSpawnArgs = z.infer<typeof CustomSpawnArgs>;
+
 /** The last three are final: `stopped` (despawned), `failed` (could not start) and `escalated` (crashed too often). */
 export const AgentState = z.enum([
   "starting",

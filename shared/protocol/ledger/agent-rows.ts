@@ -3,7 +3,7 @@
  * and a `LaunchRow` (`goaleff`) assigns a spawn goal to one manager. Neither is ever deleted.
  */
 import { z } from "zod";
-import { SpawnArgs } from "../api/manager-shapes.ts";
+import { CustomSpawnArgs } from "../api/manager-shapes.ts";
 import { dashForm } from "../base/principals.ts";
 import { EndpointName } from "../endpoint/names.ts";
 import { recordKey } from "./record-kinds.ts";
@@ -15,7 +15,7 @@ export type Executor = z.infer<typeof Executor>;
 export const Spawner = z.object({ principal: z.object({ owner: z.string(), actor: z.string() }), uid: z.string() });
 
 /** An accepted spawn. `gen` is the submission's stream sequence, which tells two uses of one goal id apart. */
-export const SpawnGoal = z.object({ caller: Spawner, goalId: z.string(), gen: z.number(), args: SpawnArgs });
+export const SpawnGoal = z.object({ caller: Spawner, goalId: z.string(), gen: z.number(), args: CustomSpawnArgs });
 export type SpawnGoal = z.infer<typeof SpawnGoal>;
 
 /**

@@ -9,6 +9,7 @@ vi.setConfig({ testTimeout: 60_000 });
 
 const WEEK = 7 * 86_400_000;
 const SLOW = { after: "100d" };
+const PLACED = 'placement: { endpoint: "manager", instanceId: "m" }';
 
 /** The output is the body's result, or `CODE KIND` of its error. `hide` keeps a value from the checker. */
 const programOf = (body: string): string => `
@@ -186,7 +187,10 @@ const ROWS: Row[] = [
     "L4000 handler-fault",
     { work: { error: { kind: "not-found", message: "gone" } } },
   ],
-  same("a computed cwd", `return spawn("b", hide({ cwd: "/srv" }));`, "L3101"),
+  same("cwd and runtime", `return (await spawn("b", { cwd: "/srv", runtime: "pty", ${PLACED} })).persona;`, "b"),
+  ["cwd without placement", `return spawn("b", { cwd: "/srv" });`, "L4000 bad-request", "L4000 handler-fault"],
+  ["a relative cwd", `return spawn("b", { cwd: "srv", ${PLACED} });`, "L4000 bad-request", "L4000 handler-fault"],
+  ["an unknown runtime", `return spawn("b", { runtime: "tmux" });`, "L4000 bad-request", "L4000 handler-fault"],
   same("a computed inline persona", `return spawn(hide({ name: "b", prompt: "Help." }));`, "L3101"),
   same("once", `return once(() => ask(a, { name: "q", schema: { n: "number" } }), { name: "o" });`, { n: 1 }),
   same("another step inside once", `return once(() => work(a, "1h"), { name: "o" });`, "L4028 runtime"),
