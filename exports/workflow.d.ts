@@ -28,6 +28,23 @@ declare namespace Cotal {
     name: string;
   };
 
+  type InlinePersona = {
+    name: string;
+    /** The agent's instructions. */
+    prompt: string;
+    role?: string;
+    model?: string;
+    variant?: string;
+    description?: string;
+    subscribe?: readonly string[];
+    allowSubscribe?: readonly string[];
+    allowPublish?: readonly string[];
+    /** Must be empty, because only a persona file on the manager's host may grant capabilities. */
+    capabilities?: readonly string[];
+    /** Also stores the persona under its name. */
+    save?: boolean;
+  };
+
   type SpawnOptions = Partial<Named> & {
     /** The Git worktree to work in. Agents that share one take turns. */
     worktree?: string;
@@ -151,7 +168,7 @@ declare const cotal: {
 
 /** Starts an agent. */
 declare function spawn(
-  persona: string | { persona: string; model?: string; variant?: string },
+  persona: string | { persona: string; model?: string; variant?: string } | Cotal.InlinePersona,
   options?: Cotal.SpawnOptions,
 ): Promise<Cotal.Agent>;
 /** Lets an agent work until it is done, is blocked or hands off. */

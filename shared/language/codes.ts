@@ -36,6 +36,10 @@ export const CODES = {
     "an agent's worktree, role, channels or placement are invalid",
     "use plain names for `worktree` and `role`, an array for `join`, and `{ endpoint, instanceId }` for `placement`",
   ],
+  L3049: [
+    "an inline persona is invalid",
+    "give `name` and `prompt`, and only the other fields that the reference of `spawn` lists, none of them blank",
+  ],
   L3101: [
     "Cotal does not support this part of the standard language",
     'see "The standard language" in the language reference',

@@ -58,6 +58,20 @@ export type StepError = {
 };
 
 export type AgentHandle = { agent: string; persona: string; worktree?: string; role?: string };
+/** A persona that a program defines in its `spawn`. */
+export type InlinePersona = {
+  name: string;
+  prompt: string;
+  role?: string;
+  model?: string;
+  variant?: string;
+  description?: string;
+  subscribe?: string[];
+  allowSubscribe?: string[];
+  allowPublish?: string[];
+  capabilities?: string[];
+  save?: boolean;
+};
 export type FieldType = "string" | "number" | "boolean" | "array" | "record" | "null";
 export type AnswerSchema = Record<string, FieldType>;
 
@@ -72,6 +86,8 @@ export type EffectInputs = {
   /** Result: an `AgentHandle`. */
   spawn: {
     persona: string;
+    /** The definition of `persona`. */
+    inline?: InlinePersona;
     model?: string;
     variant?: string;
     worktree?: string;

@@ -6,6 +6,7 @@ import { channelPattern } from "../../../shared/protocol/base/channels.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
+import { loadDefinition } from "../personas/catalog.ts";
 import { directoryInWorkspace, directoryInside } from "../personas/defined.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { AgentRecord } from "./agent-files.ts";
@@ -21,7 +22,9 @@ export async function planSpawn(
   const { owner } = goal.caller.principal;
   // Read only to fail early if the transcript is missing or invalid.
   if (args.resume !== undefined) transcripts.read(owner, args.resume);
-  const loaded = await catalog.load(owner, args.persona);
+  const loaded = args.definition
+    ? loadDefinition(args.persona, args.definition.text)
+    : await catalog.load(owner, args.persona);
   const persona = withOverrides(loaded.persona, args);
   // A persona file may name any directory, but a persona that a client defined must stay inside the workspace.
   const own = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");

@@ -43,12 +43,9 @@ export function createCatalog(
 ): Catalog {
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = async (owner: string, wanted?: string): Promise<Entry[]> => {
-    const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }): Entry => ({
-      name,
-      source: "defined",
-      file: `${name}.md`,
-      read: () => text,
-    }));
+    const defined = ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }) =>
+      definedEntry(name, text),
+    );
     const entries = [...directories.flatMap(filesIn), ...defined].filter(
       (entry) =>
         (wanted === undefined
@@ -73,6 +70,16 @@ export function createCatalog(
       directories.flatMap(filesIn).filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
   };
 }
+
+const definedEntry = (name: string, text: string): Entry => ({
+  name,
+  source: "defined",
+  file: `${name}.md`,
+  read: () => text,
+});
+
+/** Loads a definition that came with a spawn. */
+export const loadDefinition = (name: string, text: string): LoadedPersona => load(definedEntry(name, text));
 
 function filesIn(directory: string): Entry[] {
   if (!existsSync(directory)) return [];

@@ -5,7 +5,7 @@ import * as shape from "../../../shared/protocol/api/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
 import { isTransient, noAgentError } from "../errors.ts";
 import { type Found, runHostOperation } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
@@ -14,12 +14,12 @@ import { refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, parseDefinedPersona, storePersona } from "../personas/defined.ts";
 import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
-import { spawn, turn } from "./goals.ts";
+import { poll, spawn, turn } from "./goals.ts";
 import { workspaceHandlers } from "./workspace.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
-  ...handlersOf(CUSTOM_SPAWN_CLUSTER, { "spawn-custom": (args, action) => spawn(context, args, action) }),
+  ...handlersOf(CUSTOM_SPAWN_CLUSTER, { "spawn-custom": (args, action) => spawnCustom(context, args, action) }),
   ...workspaceHandlers(context),
 });
 
@@ -169,17 +169,43 @@ async function listPersonas(context: RoutingContext, caller: Caller, name?: stri
   return { personas, unreachable: unreachable(context, gathered) };
 }
 
+async function spawnCustom(
+  context: RoutingContext,
+  args: shape.CustomSpawnArgs,
+  action: ActionContext,
+): Promise<shape.AgentInfo> {
+  const { persona, definition } = args;
+  if (definition === undefined) return spawn(context, args, action);
+  const define = async (): Promise<object> =>
+    definition.save
+      ? setPersona(context, action.caller, persona, definition.text)
+      : checkDefinition(context, action.caller, persona, definition.text);
+  if ((await poll(define, action.acceptedAt + shape.SPAWN_READINESS_MS, action.signal)) === undefined)
+    throw notExecuted(ErrorCode.Unavailable, `the persona ${persona} could not be checked in time`, "run cotal doctor");
+  return spawn(context, args, action);
+}
+
+/** Throws unless the caller may define this persona, and returns its warnings. */
+async function checkDefinition(
+  context: RoutingContext,
+  caller: Caller,
+  name: string,
+  text: string | null,
+): Promise<string[]> {
+  // Otherwise an agent could rewrite a persona that its owner later spawns with more permissions.
+  if (await actsForAgent(context, caller)) {
+    throw notExecuted(ErrorCode.PermissionDenied, "a managed agent cannot change personas", "ask its owner");
+  }
+  return text === null ? [] : [...parseDefinedPersona(text, `${name}.md`).warnings];
+}
+
 async function setPersona(
   context: RoutingContext,
   caller: Caller,
   name: string,
   text: string | null,
 ): Promise<shape.PersonaSetAnswer> {
-  // Otherwise an agent could rewrite a persona that its owner later spawns with more permissions.
-  if (await actsForAgent(context, caller)) {
-    throw notExecuted(ErrorCode.PermissionDenied, "a managed agent cannot change personas", "ask its owner");
-  }
-  const warnings = text === null ? [] : [...parseDefinedPersona(text, `${name}.md`).warnings];
+  const warnings = await checkDefinition(context, caller, name, text);
   if ((await listPersonas(context, caller, name)).personas.some(({ source }) => source === "file")) {
     throw notExecuted(
       ErrorCode.Conflict,

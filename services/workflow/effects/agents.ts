@@ -3,12 +3,13 @@
  * several agents to one channel. The manager performs them.
  */
 import { z } from "zod";
+import { formatPersona } from "../../../shared/agents/persona-file.ts";
 import { PersonaFields } from "../../../shared/agents/persona.ts";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { SLOW_START, checkStart } from "../../../shared/client/agents/slow-start.ts";
 import { Duration } from "../../../shared/language/library/duration.ts";
-import type { EffectRequest } from "../../../shared/language/types.ts";
+import type { EffectRequest, InlinePersona } from "../../../shared/language/types.ts";
 import {
   AGENT_FAILURE,
   AgentFailure,
@@ -19,7 +20,7 @@ import {
   TurnResult,
 } from "../../../shared/protocol/api/manager-shapes.ts";
 import { AGENT_USAGE, Usage } from "../../../shared/protocol/api/usage.ts";
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
+import { canonicalDigest, digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
 import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
 import { ErrorCode, badRequest, toCotalError } from "../../../shared/protocol/base/errors.ts";
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
@@ -67,9 +68,9 @@ const spawnsOf = ({ entries }: EffectContext): z.infer<typeof Spawned>[] =>
   );
 
 export const spawn: Effect<"spawn"> = {
-  prepare: async ({ row }, { input: { persona, join = [] }, requestId }) => {
+  prepare: async ({ row }, { input: { persona, inline, join = [] }, requestId }) => {
     const name = `${persona.replace(/\W/g, "_").slice(0, 40)}_${shortId(requestId)}`;
-    return { name, run: row.runId, join };
+    return { name, run: row.runId, join, ...(inline && { inline: { ...inline, digest: canonicalDigest(inline) } }) };
   },
   advance: async (run, request) => {
     const { persona, worktree, role } = request.input;
@@ -80,7 +81,7 @@ export const spawn: Effect<"spawn"> = {
       if (toCotalError(thrown).code !== ErrorCode.NotFound) throw thrown;
     });
     // Managers of earlier releases serve only `spawn`.
-    const command = args.data.cwd === undefined ? "spawn" : "spawn-custom";
+    const command = (args.data.cwd ?? args.data.definition) === undefined ? "spawn" : "spawn-custom";
     const goal = await advanceGoal(run, { ...request, endpoint }, command, args.data);
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
@@ -112,7 +113,7 @@ async function followSlowStart(
 }
 
 function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
-  const { persona, model, variant, role, worktree, permits, supervise, placement, cwd } = input;
+  const { persona, model, variant, role, worktree, permits, supervise, placement, cwd, inline } = input;
   const conclaves = conclaveChannel(row.runId, ">");
   const { allowSubscribe, allowPublish } = admission.ceiling;
   return {
@@ -124,11 +125,18 @@ function spawnArgs({ row, admission }: EffectContext, { input, external }: Effec
     worktree,
     on: placement?.instanceId,
     cwd,
+    definition: inline && definitionOf(inline),
     supervise: supervisionOf(supervise),
     permits: permits && { turns: permits.turns, wallClockMs: permits.wallClock },
     // Let the agent use this run's conclave channels, if the run itself may both read and post to them.
     allow: [allowSubscribe, allowPublish].every((list) => containedIn(list, conclaves)) ? [conclaves] : [],
   };
+}
+
+function definitionOf({ prompt, save = false, capabilities, ...fields }: InlinePersona): CustomSpawnArgs["definition"] {
+  const { subscribe = [], allowSubscribe = subscribe, allowPublish = [] } = fields;
+  const lists = { subscribe, allowSubscribe, allowPublish, ...(capabilities?.length && { capabilities }) };
+  return { text: formatPersona({ ...fields, ...lists, permissions: "ask", instructions: prompt, metadata: {} }), save };
 }
 
 const StandardSupervision = z.strictObject({ restarts: z.int().min(0), window: Duration.default(600_000) });

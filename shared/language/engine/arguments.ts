@@ -52,7 +52,8 @@ export function parseArguments(callee: string, base: Signature, args: Value[], c
   if (unsupported !== undefined) throw new Halt("L3101", unsupported);
   if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L4016", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
-  const addArgument = (key: string, field: Field, value: Value): void => {
+  const addArgument = (key: string, declared: Field, value: Value): void => {
+    const field = declared.formOf?.(value) ?? declared;
     if (value === undefined) throw fault(fieldCode(signature, key, field, true), `${callee} needs \`${key}\``);
     // Without a schema, the value is local. If such a field has an error `code`, the value must be a function.
     if (field.schema === undefined) {

@@ -36,7 +36,7 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   });
 }
 
-/** `persona` is a name or `{ persona, model?, variant? }`. The record's fields are merged into the step's input. */
+/** A parsed `persona` is a name, or a record such as `{ persona, model }`, whose fields join the step's input. */
 export function runSpawn(args: Arguments, branch: Branch): Eventual<Value> {
   const { persona } = args.input;
   return runEffect("spawn", isObject(persona) ? { ...args, input: { ...args.input, ...persona } } : args, branch);

@@ -4,8 +4,9 @@
  */
 import { z } from "zod";
 import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../protocol/api/workspace-contract.ts";
-import { isChannel } from "../../protocol/base/channels.ts";
+import { containedIn, isChannel, isChannelPattern } from "../../protocol/base/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../protocol/base/grammar.ts";
+import { isObject } from "../../protocol/base/json.ts";
 import { EndpointName } from "../../protocol/endpoint/names.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
@@ -21,6 +22,8 @@ export type Field = {
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;
+  /** Returns the field to use instead, for a value of another form that has its own schema and code. */
+  readonly formOf?: ((value: unknown) => Field | undefined) | undefined;
   /** What differs in the standard language. */
   readonly standard?: Field;
   /** What differs for runs of earlier releases, which may have caught the error. `false` if they lack the option. */
@@ -33,7 +36,7 @@ export type Signature = {
   readonly options: ReadonlyMap<string, Field>;
   /**
    * The inputs that must not change between a run and its replay, sorted (see `hashInput` in `../engine/step.ts`).
-   * `kind` and `name` are those of the step itself, and `model` and `variant` come from a persona.
+   * `kind` and `name` are those of the step itself, and `inline`, `model` and `variant` come from a persona.
    */
   readonly hashed: readonly string[];
 };
@@ -51,6 +54,38 @@ const Persona = z.union(
   [Label, z.strictObject({ persona: Label, model: Label.optional(), variant: Label.optional() })],
   "expected a name or { persona, model?, variant? }",
 );
+const Name = z.string().regex(ROLE_TOKEN, "expected up to 64 letters, digits, - and _");
+const Filled = z.string().regex(/\S/, "expected text that is not blank");
+const Patterns = z
+  .array(
+    z
+      .string()
+      .transform((pattern) => pattern.replace(/^#/, ""))
+      .refine(isChannelPattern, 'expected a channel or a pattern, such as "team.>"'),
+  )
+  .max(256);
+const InlinePersona = z
+  .strictObject({
+    name: Name,
+    prompt: Filled.refine((prompt) => Buffer.byteLength(prompt) <= 48 * 1024, "expected at most 48 KiB"),
+    role: Name.optional(),
+    model: Filled.max(256).optional(),
+    variant: Filled.max(256).optional(),
+    description: Filled.max(4096).optional(),
+    subscribe: Patterns.optional(),
+    allowSubscribe: Patterns.optional(),
+    allowPublish: Patterns.optional(),
+    capabilities: z.array(Filled.max(256)).max(256).optional(),
+    save: z.boolean().optional(),
+  })
+  .refine(
+    ({ subscribe = [], allowSubscribe = subscribe }) => subscribe.every((each) => containedIn(allowSubscribe, each)),
+    {
+      error: "expected allowSubscribe to cover subscribe",
+      when: ({ issues }) => issues.length === 0,
+    },
+  )
+  .transform((inline) => ({ persona: inline.name, inline }));
 const Event = z.discriminatedUnion(
   "event",
   [
@@ -108,6 +143,12 @@ const worktree: Field = {
   code: "L3048",
   legacy: { schema: z.string().regex(PLAIN_WORKTREE, "expected up to 64 letters, digits, - and _") },
 };
+const persona: Field = {
+  schema: Persona,
+  formOf: (value) =>
+    isObject(value) && !Object.hasOwn(value, "persona") ? { schema: InlinePersona, code: "L3049" } : undefined,
+  legacy: { formOf: undefined },
+};
 const command: Field = { schema: ExecArgs.shape.command };
 const CHANGE_HINT = "expected the result of a diff step";
 const answerSchema: Field = { schema: AnswerFields, code: "L4022" };
@@ -122,12 +163,12 @@ function signature(
 
 export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
   spawn: signature(
-    { persona: { schema: Persona } },
+    { persona },
     {
       name: optionalName,
       worktree,
       join: { schema: z.array(Channel).max(64), code: "L3048" },
-      role: { schema: z.string().regex(ROLE_TOKEN, "expected up to 64 letters, digits, - and _"), code: "L3048" },
+      role: { schema: Name, code: "L3048" },
       permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
       supervise: anyJson,
       onFork: { schema: z.enum(["respawn", "adopt"]) },
@@ -141,7 +182,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       cwd: { schema: z.string().min(1).max(4096), legacy: false },
       runtime: { schema: Label, legacy: false },
     },
-    ["persona", "model", "variant", "worktree", "role", "join", "placement", "cwd"],
+    ["persona", "inline", "model", "variant", "worktree", "role", "join", "placement", "cwd"],
   ),
   turn: signature({ agent }, { name, prompt: text, deadline: timeLimit }, ["agent", "deadline", "prompt"]),
   ask: signature(

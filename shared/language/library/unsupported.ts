@@ -1,8 +1,6 @@
 /** The parts of the standard language that Cotal refuses (L3101), before the run if it can and otherwise during it. */
 import { isObject } from "../../protocol/base/json.ts";
 
-const has = (value: unknown, key: string): boolean => isObject(value) && value[key] !== undefined;
-
 /** Says why a call of a built-in function is refused, and what to do instead. */
 export function describeUnsupported(callee: string, [first, options]: readonly unknown[], standard: boolean) {
   if (callee === "participant")
@@ -11,8 +9,6 @@ export function describeUnsupported(callee: string, [first, options]: readonly u
   if (isReplied && standard)
     return "`replied` is not supported in language 2; use the result of `turn`, or `message(channel, { from: agent })`";
   if (callee !== "spawn") return undefined;
-  if (has(first, "prompt") && !has(first, "persona"))
-    return "an inline persona is not supported; define the persona first, and pass its name";
   if (standard && isObject(options) && options["events"] === false)
     return "`events: false` is not supported in language 2; remove the option";
   return undefined;

@@ -129,10 +129,11 @@ function checkOnce(node: Node, checker: CallChecker): void {
 
 function checkArguments(name: string, signature: Signature, call: ast.CallExpression, checker: CallChecker): void {
   const { error, warning, standard } = checker;
-  const checkField = (key: string, field: Field, node: Node | undefined): void => {
+  const checkField = (key: string, declared: Field, node: Node | undefined): void => {
+    const value = literalValue(node);
+    const field = declared.formOf?.(value) ?? declared;
     const code = fieldCode(signature, key, field, node === undefined);
     if (node === undefined) return error(code, call, `${name} needs \`${key}\``);
-    const value = literalValue(node);
     if (field.schema === undefined) {
       // A field without a schema holds functions.
       const isData = value !== undefined || node.type === "AwaitExpression";

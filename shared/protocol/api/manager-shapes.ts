@@ -56,6 +56,8 @@ export type SpawnArgs = z.infer<typeof SpawnArgs>;
 export const CustomSpawnArgs = SpawnArgs.extend({
   /** The working directory, which must be inside the persona's own. */
   cwd: z.string().min(1).max(4096).optional(),
+  /** The text of `persona`, under the rules of `persona-set`. Only `save` stores it for other spawns. */
+  definition: z.strictObject({ text: z.string().max(MAX_PERSONA_CHARACTERS), save: z.boolean() }).optional(),
 });
 export type CustomSpawnArgs = z.infer<typeof CustomSpawnArgs>;
 

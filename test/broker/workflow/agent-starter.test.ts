@@ -37,13 +37,14 @@ test(
     const input = {
       "persona-set": { name: "mine", text: personaText("agent: scripted") },
       control: { agent: { name: coder?.name ?? "" }, action: "pause" },
+      "spawn-custom": { persona: "own", definition: { text: personaText("agent: scripted"), save: false } },
     };
     for (const [runs, outcome] of [
       [runsOf(lead), "permission-denied"],
       [space.runs, "ok"],
     ] as const) {
       const { runId } = await runs.start({ source, input });
-      expect(await runs.result(runId)).toMatchObject({ output: [outcome, outcome] });
+      expect(await runs.result(runId)).toMatchObject({ output: [outcome, outcome, outcome] });
     }
 
     // The worktree does not exist, so `not-found` shows that a request was allowed.

@@ -1,8 +1,12 @@
 /** The standard's further ways to spawn an agent, on a real manager. */
-import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { readJournal } from "../../../services/workflow/store/journal-reader.ts";
 import { agentsOf } from "../../../shared/client/agents/agents.ts";
+import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
 import { personaText } from "../../support/managed-space.ts";
 import type { TestHost } from "../../support/workflow-host.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../../support/workflow-space.ts";
@@ -10,16 +14,23 @@ import { type WorkflowSpace, startWorkflowSpace } from "../../support/workflow-s
 vi.setConfig({ testTimeout: 120_000 });
 
 const AGENT = join(import.meta.dirname, "../../support/reporting-agent.mjs");
+const bin = mkdtempSync(join(tmpdir(), "cotal-bin-"));
 
 let space: WorkflowSpace;
 let opened: TestHost;
 
 beforeAll(async () => {
-  space = await startWorkflowSpace("manager");
+  // An inline persona gets the first preset whose program is on the manager's PATH.
+  writeFileSync(join(bin, "gemini"), `#!/bin/sh\nexec "${process.execPath}" "${AGENT}"\n`, { mode: 0o755 });
+  vi.stubEnv("PATH", `${bin}:${process.env["PATH"]}`);
+  space = await startWorkflowSpace("manager").finally(() => vi.unstubAllEnvs());
   opened = await space.openHost();
 }, 120_000);
 
-afterAll(() => space.stop());
+afterAll(async () => {
+  await space.stop();
+  rmSync(bin, { recursive: true });
+});
 
 /** Restarts the host while the run is at its checkpoint `pause`, and returns the run's result. */
 async function finishAfterRestart(runId: string) {
@@ -65,4 +76,46 @@ test("cwd moves an agent only within its persona's directory, and only if its se
   ];
   const { runId } = await space.runs.start({ source, input: rows });
   expect(await finishAfterRestart(runId)).toMatchObject({ output: rows.map((row) => row[2]) });
+});
+
+test("an inline persona instructs its agent, and is stored only with save", async () => {
+  const critic = { name: "critic", prompt: "---\nFind flaws.", description: "a: b\n#c", subscribe: ["reviews"] };
+  const source = `
+    const critic = await spawn(cotal.input);
+    await spawn({ name: "kept", prompt: "Stay.", capabilities: [], save: true });
+    await checkpoint("pause", "Go on?");
+    const notes = [];
+    for (const agent of [critic, await spawn("kept")]) { notes.push((await turn(agent, { name: "read" })).note); }
+    cotal.output(notes);`;
+  const { runId } = await space.runs.start({ source, input: critic, language: "2" });
+  expect(await finishAfterRestart(runId)).toMatchObject({
+    output: [expect.stringContaining(critic.prompt), expect.stringContaining("Stay.")],
+  });
+  const [first] = (await readJournal(opened.host.store, runId)).entries;
+  expect(first).toMatchObject({
+    state: "pending",
+    external: { inline: { ...critic, digest: canonicalDigest(critic) } },
+  });
+  const { personas } = await agentsOf(space.session).personas();
+  expect(personas.filter(({ source: kind }) => kind === "defined").map(({ name }) => name)).toEqual(["kept"]);
+});
+
+test("an inline persona grants no more than a stored one", async () => {
+  const runs = runsOf(await space.actor("narrow", ["run", "spawn"], ["--subscribe", "own", "--publish", "own"]));
+  const source = `
+    const outcomes = [];
+    for (const [fields] of cotal.input) {
+      try {
+        outcomes.push((await spawn({ name: "helper", prompt: "Help.", ...fields })).persona);
+      } catch (error) { outcomes.push(error.kind); }
+    }
+    cotal.output(outcomes);`;
+  const rows = [
+    [{ allowPublish: ["own"] }, "helper"],
+    [{ allowPublish: ["other"] }, "permission-denied"],
+    [{ capabilities: ["spawn"] }, "permission-denied"],
+    [{ name: "coder", save: true }, "conflict"],
+  ];
+  const { runId } = await runs.start({ source, input: rows });
+  expect(await runs.result(runId)).toMatchObject({ output: rows.map((row) => row[1]) });
 });

@@ -191,7 +191,7 @@ const ROWS: Row[] = [
   ["cwd without placement", `return spawn("b", { cwd: "/srv" });`, "L4000 bad-request", "L4000 handler-fault"],
   ["a relative cwd", `return spawn("b", { cwd: "srv", ${PLACED} });`, "L4000 bad-request", "L4000 handler-fault"],
   ["an unknown runtime", `return spawn("b", { runtime: "tmux" });`, "L4000 bad-request", "L4000 handler-fault"],
-  same("a computed inline persona", `return spawn(hide({ name: "b", prompt: "Help." }));`, "L3101"),
+  same("an inline persona", `return (await spawn({ name: "b", prompt: "Help.", save: true })).persona;`, "b"),
   same("once", `return once(() => ask(a, { name: "q", schema: { n: "number" } }), { name: "o" });`, { n: 1 }),
   same("another step inside once", `return once(() => work(a, "1h"), { name: "o" });`, "L4028 runtime"),
 ];
@@ -220,11 +220,44 @@ test.each([
   [`return work(a, "0s");`, "L3011 runtime"],
   [`return spawn("b", hide({ worktree: "feat/x" }));`, "L3048 runtime"],
   [`return spawn("b", hide({ cwd: "/srv" }));`, "L3011 runtime"],
+  [`return spawn(hide({ name: "b", prompt: "Help." }));`, "L4016 runtime"],
   [`return spawn("b", hide({ placement: { endpoint: "manager", instanceId: "x" } }));`, "L3011 runtime"],
   [`return notify(hide([]), { decision: "go", outcome: "ok" });`, "L4016 runtime"],
   [`return fanOut([1], hide, { name: "f", key: () => "x".repeat(200) });`, "L3025 runtime"],
 ])("a run of an earlier release keeps its result: %s", async (body, expected) => {
   expect(await evaluate(programOf(body), {}, { revision: 0 })).toEqual(expected);
+});
+
+test.each([
+  { name: undefined },
+  { name: "a b" },
+  { prompt: undefined },
+  { prompt: "\n" },
+  { prompt: "é".repeat(25_000) },
+  { role: "" },
+  { model: " " },
+  { subscribe: "general" },
+  { subscribe: ["a..b"] },
+  { subscribe: ["a"], allowSubscribe: ["b"] },
+  { allowPublish: [""] },
+  { capabilities: [1] },
+  { save: "yes" },
+  { command: ["sh"] },
+])("an inline persona is malformed: %#", async (fields) => {
+  const persona = JSON.stringify({ name: "b", prompt: "Help.", ...fields });
+  expect(await evaluate(programOf(`return spawn(hide(${persona}));`))).toBe("L3049 runtime");
+});
+
+test.each([
+  ["Help.", "Work.", ["L5001"]],
+  ["/srv", "/opt", ["L5001"]],
+  [', runtime: "pty"', "", []],
+])("a migration that changes a spawn's %j to %j reports %j", async (before, after, codes) => {
+  const source = `await spawn({ name: "b", prompt: "Help." }, { cwd: "/srv", ${PLACED}, runtime: "pty" });`;
+  const host = hostFor("1");
+  await host.finish(source);
+  const { errors } = await planMigration(compile(source.replace(before, after)), host.run);
+  expect(errors.map(({ code }) => code)).toEqual(codes);
 });
 
 test.each([
