@@ -244,8 +244,8 @@ declare function conclave<R>(
 ): Promise<Awaited<R>>;
 /** Runs a body whose `ask` steps the run never sends twice. If one is interrupted, a person gives its result. */
 declare function once<R>(body: () => R, options: Cotal.Named): Promise<Awaited<R>>;
-/** @deprecated The standard language reserves this name, but Cotal refuses the call (L3101). */
-declare function participant(options?: Partial<Cotal.Named>): never;
+/** Returns a handle for whoever started the run, to pass to `turn` or `ask`. They must be online. */
+declare function participant(options?: Partial<Cotal.Named>): Promise<Cotal.Agent & { readonly kind: "participant" }>;
 
 declare function replied(agent: Cotal.Agent): Cotal.Event<Cotal.Message>;
 /** `matches` is text that the message must contain. */

@@ -35,7 +35,7 @@ const SLOW = [
   "test/broker/serve/abandoned-slots.test.ts",
   "test/broker/service/without-keys.test.ts",
   "test/broker/trust/{auth,revocation,rotation}.test.ts",
-  "test/broker/workflow/{full-store,lifecycle,refusals,retention,spawn,standard,workspace}.test.ts",
+  "test/broker/workflow/{full-store,lifecycle,participant,refusals,retention,spawn,standard,workspace}.test.ts",
   "test/e2e/{bench-idle,example,manual,mcp-config,mcp-static}.test.ts",
   "test/e2e/cli-{hostile,interop,late,login-provider,mistakes,open,plane,views}.test.ts",
   "test/e2e/cli-{backup,conversation,do,login,projects,recipients,run,space-add,team,team-checks}.test.ts",

@@ -57,7 +57,7 @@ export type StepError = {
   readonly detail?: Json;
 };
 
-export type AgentHandle = { agent: string; persona: string; worktree?: string; role?: string };
+export type AgentHandle = { agent: string; persona: string; worktree?: string; role?: string; kind?: "participant" };
 /** A persona that a program defines in its `spawn`. */
 export type InlinePersona = {
   name: string;
@@ -104,6 +104,8 @@ export type EffectInputs = {
     events?: Json;
     onFork?: "respawn" | "adopt";
   };
+  /** Result: an `AgentHandle` for the actor that started the run. Fails with L4000 or L4002. */
+  participant: Record<never, never>;
   /** Result: `{ status, to?, note?, at }`, where `to` names an agent. Fails with L4001, L4002 or L4003. */
   turn: { agent: string; prompt?: string; deadline?: number };
   /** One attempt. Result: the agent's answer, or null if it gave none. The engine checks it against the schema. */

@@ -1,9 +1,10 @@
 /** The MCP tool that starts and manages workflow runs. It cannot answer checkpoints, which are for people. */
 import { z } from "zod";
-import { runsOf } from "../client/runs/runs.ts";
+import { readAllSteps, runsOf } from "../client/runs/runs.ts";
 import type { Runs } from "../client/runs/types.ts";
 import { badRequest } from "../protocol/base/errors.ts";
 import { parseJson } from "../protocol/base/json.ts";
+import { dotForm } from "../protocol/base/principals.ts";
 import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
 import { MAX_WAIT_MS, type RunSummary } from "../protocol/run/shapes.ts";
 import { formatList, formatObject } from "./format.ts";
@@ -20,6 +21,7 @@ const Input = z.object({
     "list",
     "show",
     "steps",
+    "reply",
     "cancel",
     "resume",
     "migrate",
@@ -38,7 +40,7 @@ const Input = z.object({
   language: text.describe("2 for the standard"),
   id: text.describe("Run id or schedule name"),
   key: text.describe("Makes start safe to repeat"),
-  step: text.describe("Where to fork"),
+  step: text.describe("Where to fork, or the turn to reply to"),
   cron: text,
   timeZone: text,
   cursor: text,
@@ -51,7 +53,7 @@ export const RUN_TOOL: Tool = defineTool({
   input: Input,
   allowed: ({ capabilities }) => capabilities.includes(CapabilityName.Run),
   run: async (args, { session }) => {
-    const result = await ACTIONS[args.action](args, runsOf(session));
+    const result = await ACTIONS[args.action](args, runsOf(session), dotForm(session.me.principal));
     return Array.isArray(result) ? formatList(result, "None.") : formatObject(result);
   },
 });
@@ -71,10 +73,29 @@ function languageOf(args: Input): "1" | "2" {
   throw badRequest("language must be 1 or 2", "omit it for the default");
 }
 
-function programOf(args: Input): { source: string; input: z.core.util.JSONType; language: "1" | "2" } {
+function inputOf(args: Input): z.core.util.JSONType {
   const input = z.json().safeParse(parseJson(optional(args.input) ?? "null"));
   if (!input.success) throw badRequest("input is not valid JSON", "put a string in double quotes");
-  return { source: required(args, "source"), input: input.data, language: languageOf(args) };
+  return input.data;
+}
+
+function programOf(args: Input): { source: string; input: z.core.util.JSONType; language: "1" | "2" } {
+  return { input: inputOf(args), source: required(args, "source"), language: languageOf(args) };
+}
+
+/** The run's open turns for the actor `me`, as its participant. */
+async function turnsOf(runs: Runs, runId: string, me: string) {
+  const { steps } = await readAllSteps(runs, runId, { state: "pending" });
+  return steps.flatMap(({ key, kind, input, participant }) => {
+    if (participant?.id !== me) return [];
+    const value = kind === "ask" ? "an object with the schema's fields" : '{"status":"done" or "blocked","note":TEXT}';
+    return {
+      step: key,
+      task: input,
+      notices: participant.notices,
+      next: `reply with this step, and as input ${value}`,
+    };
+  });
 }
 
 const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
@@ -82,47 +103,58 @@ const withCursor = (rows: object[], cursor?: string | number) =>
   cursor === undefined ? rows : [{ cursor: String(cursor) }, ...rows];
 const language = () => import("../language/index.ts");
 
-const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs) => Promise<object | object[]>>> = {
-  check: async (args) => ({
-    problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)),
-  }),
-  simulate: async (args) => {
-    const { compile, dryRun } = await language();
-    const { source, input, language: languageVersion } = programOf(args);
-    return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion }))
-      .result;
-  },
-  start: async (args, runs) => brief(await runs.start({ ...programOf(args), key: optional(args.key) })),
-  list: async ({ cursor }, runs) => {
-    const page = await runs.list({ limit: PAGE, cursor: optional(cursor) });
-    return withCursor(page.runs.map(brief), page.cursor);
-  },
-  show: async (args, runs) => {
-    const run = await runs.get(required(args, "id"), { waitMs: MAX_WAIT_MS });
-    const { steps } = await runs.steps(run.runId, { state: "pending", limit: PAGE });
-    return { ...brief(run), waitingFor: steps.map(({ key }) => key), output: run.output };
-  },
-  steps: async (args, runs) => {
-    const page = await runs.steps(required(args, "id"), { limit: PAGE, cursor: Number(args.cursor ?? 0) });
-    return withCursor(
-      page.steps.map(({ key, state, result, error }) => ({ key, state, error, result })),
-      page.cursor,
-    );
-  },
-  cancel: async (args, runs) => brief(await runs.cancel(required(args, "id"))),
-  resume: async (args, runs) => brief(await runs.resume(required(args, "id"))),
-  migrate: (args, runs) => runs.migrate(required(args, "id"), { source: required(args, "source") }),
-  fork: async (args, runs) => {
-    const fork = { step: required(args, "step"), source: optional(args.source), key: optional(args.key) };
-    return brief(await runs.fork(required(args, "id"), fork));
-  },
-  schedule: (args, runs) =>
-    runs.setSchedule({
-      ...programOf(args),
-      schedule: required(args, "id"),
-      cron: required(args, "cron"),
-      timeZone: optional(args.timeZone),
+const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs, me: string) => Promise<object | object[]>>> =
+  {
+    check: async (args) => ({
+      problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)),
     }),
-  schedules: (_, runs) => runs.schedules(),
-  unschedule: (args, runs) => runs.deleteSchedule(required(args, "id")),
-};
+    simulate: async (args) => {
+      const { compile, dryRun } = await language();
+      const { source, input, language: languageVersion } = programOf(args);
+      return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion }))
+        .result;
+    },
+    start: async (args, runs) => brief(await runs.start({ ...programOf(args), key: optional(args.key) })),
+    list: async ({ cursor }, runs) => {
+      const page = await runs.list({ limit: PAGE, cursor: optional(cursor) });
+      return withCursor(page.runs.map(brief), page.cursor);
+    },
+    show: async (args, runs, me) => {
+      const id = required(args, "id");
+      const hasTurn = (await turnsOf(runs, id, me)).length > 0;
+      const run = await runs.get(id, hasTurn ? {} : { waitMs: MAX_WAIT_MS });
+      const { steps } = await runs.steps(run.runId, { state: "pending", limit: PAGE });
+      const isAsked = hasTurn || steps.some(({ participant }) => participant?.id === me);
+      const yourTurns = isAsked ? await turnsOf(runs, id, me) : undefined;
+      return { ...brief(run), yourTurns, waitingFor: steps.map(({ key }) => key), output: run.output };
+    },
+    reply: async (args, runs, me) => {
+      const [runId, step] = [required(args, "id"), required(args, "step")];
+      if (!(await turnsOf(runs, runId, me)).some((turn) => turn.step === step))
+        throw badRequest("this step is not an open turn of yours", "use a step that show lists in yourTurns");
+      return runs.answer(runId, { step, value: inputOf(args) ?? {} });
+    },
+    steps: async (args, runs) => {
+      const page = await runs.steps(required(args, "id"), { limit: PAGE, cursor: Number(args.cursor ?? 0) });
+      return withCursor(
+        page.steps.map(({ key, state, result, error }) => ({ key, state, error, result })),
+        page.cursor,
+      );
+    },
+    cancel: async (args, runs) => brief(await runs.cancel(required(args, "id"))),
+    resume: async (args, runs) => brief(await runs.resume(required(args, "id"))),
+    migrate: (args, runs) => runs.migrate(required(args, "id"), { source: required(args, "source") }),
+    fork: async (args, runs) => {
+      const fork = { step: required(args, "step"), source: optional(args.source), key: optional(args.key) };
+      return brief(await runs.fork(required(args, "id"), fork));
+    },
+    schedule: (args, runs) =>
+      runs.setSchedule({
+        ...programOf(args),
+        schedule: required(args, "id"),
+        cron: required(args, "cron"),
+        timeZone: optional(args.timeZone),
+      }),
+    schedules: (_, runs) => runs.schedules(),
+    unschedule: (args, runs) => runs.deleteSchedule(required(args, "id")),
+  };

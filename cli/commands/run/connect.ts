@@ -14,10 +14,11 @@ export type OperatorFlag = { readonly operator?: boolean };
 
 export const OPERATOR_OPTION = ["--operator", "act as the space's operator, on the runs of every owner"] as const;
 
-/** With `--operator`, there is a `caller` but no `session`. */
+/** With `--operator`, there is a `caller` but no `session`. With `isLongRunning`, it is in the roster. */
 export async function withRuns<T>(
   invocation: Invocation<object & OperatorFlag>,
   use: (runs: Runs, caller: Pick<Session, "call">, session?: Session) => Promise<T>,
+  isLongRunning = false,
 ): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
@@ -25,22 +26,25 @@ export async function withRuns<T>(
   if (options.operator === true)
     return withClient(target, operatorCredentials(target), (client) => use(runsOf(client), client));
   const credentials = await memberCredentials(target, options, out);
-  return withSession({ target, credentials, out, isLongRunning: false }, (session) =>
-    use(runsOf(session), session, session),
-  );
+  return withSession({ target, credentials, out, isLongRunning }, (session) => use(runsOf(session), session, session));
 }
 
 /** Like `withRuns`, for a command that starts runs. `project` is where their agents will work, if it is known. */
 export async function withProjectRuns<T>(
   invocation: Invocation<object>,
   use: (runs: Runs, project: string | undefined, session?: Session) => Promise<T>,
+  isLongRunning = false,
 ): Promise<T> {
-  return withRuns(invocation, async (runs, caller, session) => {
-    const target = invocation.target();
-    const project = await checkedWorkspace(invocation, target, caller);
-    if (project !== undefined && target.auth !== undefined) noteOtherTeams(invocation.out, target, project);
-    return use(runs, project, session);
-  });
+  return withRuns(
+    invocation,
+    async (runs, caller, session) => {
+      const target = invocation.target();
+      const project = await checkedWorkspace(invocation, target, caller);
+      if (project !== undefined && target.auth !== undefined) noteOtherTeams(invocation.out, target, project);
+      return use(runs, project, session);
+    },
+    isLongRunning,
+  );
 }
 
 /** Returns text such as ` in /home/me/app`, to end a sentence with. */

@@ -17,6 +17,7 @@ import { type RunContext, questionAsker, takesKey } from "./questions.ts";
 const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
 const QUESTION_POLL_MS = 500;
+const TURN_ANSWER = `'{"status":"done","note":"TEXT"}'`;
 const STYLES = { pending: "yellow", ok: "green", failed: "red", cancelled: "dim", refused: "red" } as const;
 /** An unfinished run keeps its latest error until it next waits, so a running one may have recovered. */
 const RETRY_LABELS: Partial<Record<Run["state"], string>> = { waiting: "Retrying after ", running: "Retried after " };
@@ -48,6 +49,7 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
   const land = LandResult.safeParse(result).data;
   const summaries: Record<string, unknown> = {
     spawn: fields["agent"],
+    participant: fields["agent"],
     turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
     checkpoint: fields["value"] ?? fields["status"],
     post: "",
@@ -69,6 +71,15 @@ export function waitingLines(runId: string, step: RunStep): string[] {
     return [
       `Waiting for a person${until}: ${stepLabel(step).trim()} was interrupted, and its work may or may not be done.`,
       `  next: find out, then give its result: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value JSON`,
+    ];
+  }
+  if (step.participant !== undefined) {
+    const notices = step.participant.notices.map((notice) => `Notice from the workflow: ${notice}`);
+    const task = [typeof prompt === "string" ? prompt : stepLabel(step).trim(), ...notices].join("\n");
+    const answer = schema === undefined ? TURN_ANSWER : `JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
+    return [
+      `Waiting for ${oneLine(step.participant.id.replace(/^.*\./, ""))}, who started the run${until}: ${indented(task, 4)}`,
+      `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value ${answer}`,
     ];
   }
   if (step.kind !== "checkpoint") {
@@ -167,7 +178,8 @@ export async function followRun(
 
 async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
-  if ((step.kind !== "checkpoint" && step.held !== true) || step.state !== "pending" || out.json) return;
+  const takesAnswer = step.kind === "checkpoint" || step.held === true || step.participant !== undefined;
+  if (!takesAnswer || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   const full = pending?.steps.find(({ key }) => key === step.key);

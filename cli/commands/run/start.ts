@@ -56,8 +56,12 @@ async function start(
   if (program === undefined) return Exit.Refused;
   const args = { source: program.source, name: basename(file), input, key, seed, language };
   await enterProject(options, out);
-  return withProjectRuns(invocation, async (runs, project, session) =>
-    report(invocation, runs, await runs.start(args), project, session),
+  // `participant()` needs the starter to be online.
+  const staysOnline = options.detach !== true && /\bparticipant\b/.test(program.source);
+  return withProjectRuns(
+    invocation,
+    async (runs, project, session) => report(invocation, runs, await runs.start(args), project, session),
+    staysOnline,
   );
 }
 

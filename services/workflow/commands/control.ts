@@ -1,6 +1,6 @@
 /** Answers, cancels and resumes runs. Each changes stored state, and whichever host drives the run then reacts. */
 import { pause } from "../../../shared/async/wait.ts";
-import { foldJournal } from "../../../shared/language/index.ts";
+import { type JournalEntry, foldJournal } from "../../../shared/language/index.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
@@ -9,6 +9,7 @@ import type { AnswerArgs, Answered, RunSummary } from "../../../shared/protocol/
 import type { HostContext } from "../context.ts";
 import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";
+import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun } from "../store/chains.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
@@ -18,14 +19,16 @@ export { assertUnfinished };
 /** A checkpoint is journaled just before it is created, so an answer may have to wait for it. */
 const CREATION_WAIT = { attempts: 100, pauseMs: 50 };
 
+const takesAnswer = (entry: JournalEntry): boolean =>
+  entry.kind === "checkpoint" || entry.hold !== undefined || participantOfTurn(entry) !== undefined;
+
 export async function answerRun(host: HostContext, caller: Caller, args: AnswerArgs): Promise<Answered> {
   const { runId, step, value } = args;
   const row = await requireRun(host, caller, runId);
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
   const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
-    ([key, { kind, name, hold }]) =>
-      (kind === "checkpoint" || hold !== undefined) && [undefined, key, name].includes(step),
+    ([key, entry]) => takesAnswer(entry) && [undefined, key, entry.name].includes(step),
   );
   const open = asked.filter(([, { state }]) => state === "pending");
   if (open.length > 1) {

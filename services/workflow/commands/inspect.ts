@@ -7,6 +7,7 @@ import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
 import type * as shape from "../../../shared/protocol/run/shapes.ts";
 import type { HostContext } from "../context.ts";
+import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun, summariseChain } from "../store/chains.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
@@ -159,6 +160,7 @@ function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp 
       (kind === "ask" ? entry.expiresAt : undefined) ??
       (typeof limitMs === "number" && kind !== "defer" ? Math.ceil(startedAt + limitMs) : undefined),
     held: entry.hold === undefined ? undefined : true,
+    participant: participantOfTurn(entry),
     child: kind === "child" ? (external as { run: string } | undefined)?.run : undefined,
   };
 }

@@ -26,10 +26,12 @@ import { ErrorCode, badRequest, toCotalError } from "../../../shared/protocol/ba
 import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
+import { checkpoint } from "./checkpoint.ts";
 import { type Effect, type EffectContext, type Progress, type RecordedStep, succeeded, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";
 import { type EndedGoal, type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";
 import { RecordedNotices, markConsumed, noticesFor } from "./notices.ts";
+import { participantNamed, peekParticipant, promptParticipant, recordedParticipant } from "./participant.ts";
 import { channelDenied } from "./post.ts";
 import { chatPosition } from "./waits.ts";
 import { adoptWorktree } from "./workspace.ts";
@@ -213,25 +215,36 @@ const prompting: Effect<"turn" | "ask"> = {
     // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.
     const [after] = await Promise.all([chatPosition(run), (await run.journal()).flush()]);
     // The flush ensures that `noticesFor` sees every earlier step of the journal.
-    return { agent, after, notices: noticesFor(run, agent) };
+    const participant = participantNamed(run, agent);
+    return { agent, after, notices: noticesFor(run, agent), ...(participant && { participant }) };
   },
   advance: async (run, request) => {
     const { agent, deadline, prompt = `Do your part of the workflow step "${request.name}".` } = request.input;
     const { notices } = RecordedNotices.parse(request.external);
+    const fullPrompt = [...notices.map(({ text }) => `Notice from the workflow: ${text}`), prompt].join("\n\n");
+    const markNotices = async (): Promise<void> => {
+      for (const { id } of notices) await markConsumed(run, agent, id, request.key);
+    };
+    if (recordedParticipant(request.external)) {
+      const progress = await promptParticipant(run, request, fullPrompt);
+      await markNotices();
+      return progress;
+    }
     const goal = await advanceGoal(run, { ...request, endpoint }, request.kind, {
       agent: { name: agent },
-      prompt: [...notices.map(({ text }) => `Notice from the workflow: ${text}`), prompt].join("\n\n"),
+      prompt: fullPrompt,
       timeoutMs: deadline,
       ...(request.kind === "ask" && { schema: request.input.schema }),
     });
-    for (const { id } of notices) await markConsumed(run, agent, id, request.key);
+    await markNotices();
     return replyOf(run, request, goal);
   },
   peek: async (run, request) => {
+    if (recordedParticipant(request.external)) return peekParticipant(run, request);
     const goal = await readGoal(run, { ...request, endpoint });
     return goal?.status === "ended" && goal.state !== "cancelled" ? replyOf(run, request, goal) : undefined;
   },
-  stop: stopGoal,
+  stop: async (run, step) => (recordedParticipant(step.external) ? checkpoint.stop?.(run, step) : stopGoal(run, step)),
 };
 
 export const turn: Effect<"turn"> = prompting;

@@ -3,7 +3,12 @@ import { isConflict } from "../../../shared/broker/errors.ts";
 import { enforcedSchema } from "../../../shared/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/language/types.ts";
 import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
-import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/protocol/api/checkpoint-shapes.ts";
+import {
+  type ApprovalRequest,
+  type Checkpoint,
+  LATEST_DEADLINE,
+  MAX_PROMPT_LENGTH,
+} from "../../../shared/protocol/api/checkpoint-shapes.ts";
 import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { settlementSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
@@ -36,26 +41,36 @@ function fitPrompt(prompt: string, summary: string): string {
   return (prompt.length <= maxLength ? prompt : prompt.slice(0, maxLength - CUT_NOTICE.length) + CUT_NOTICE) + summary;
 }
 
-function create({ host, row, admission }: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
+export function approvalOf(
+  { row, admission }: EffectContext,
+  step: string,
+  prompt: string,
+  summary = "",
+): ApprovalRequest {
+  return {
+    prompt: fitPrompt(prompt, summary).toWellFormed() || step,
+    owner: admission.caller.owner,
+    source: `run ${row.runId}`,
+    details: { runId: row.runId, workflow: row.name, step },
+  };
+}
+
+function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
   const { prompt, to, change } = request.input;
   const schema = enforcedSchema(request);
-  return host.checkpoints.create({
+  return run.host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema && jsonSchemaOf(schema),
     approval: {
-      prompt:
-        fitPrompt(prompt, change === undefined ? "" : `\n\n${describeChange(change)}`).toWellFormed() || request.name,
-      owner: admission.caller.owner,
+      ...approvalOf(run, request.name, prompt, change && `\n\n${describeChange(change)}`),
       // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
-      source: `run ${row.runId}`,
-      details: { runId: row.runId, workflow: row.name, step: request.name },
     },
   });
 }
 
-function jsonSchemaOf(schema: AnswerSchema): object {
+export function jsonSchemaOf(schema: AnswerSchema): object {
   const fields = Object.entries(schema).map(
     ([name, type]) => [name, { type: type === "record" ? "object" : type }] as const,
   );
@@ -63,14 +78,14 @@ function jsonSchemaOf(schema: AnswerSchema): object {
 }
 
 /** A waiting checkpoint wakes the run when its settlement appears in the fact stream (`epf`). */
-function progressOf({ host }: EffectContext, { input }: EffectRequest<"checkpoint">, stored: Checkpoint): Progress {
+export function untilSettled({ host }: EffectContext, stored: Checkpoint): Progress {
   const { space } = host.store;
+  return waiting({ watches: [{ stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 }] });
+}
+
+function progressOf(run: EffectContext, { input }: EffectRequest<"checkpoint">, stored: Checkpoint): Progress {
   const { state, answer, deadline, settledAt = deadline } = stored;
-  if (state === "waiting") {
-    return waiting({
-      watches: [{ stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 }],
-    });
-  }
+  if (state === "waiting") return untilSettled(run, stored);
   const at = Math.min(settledAt, deadline);
   if (answer === undefined) return succeeded({ status: "expired", at }, at);
   const { by, note, artifact } = answer;

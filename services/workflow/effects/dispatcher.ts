@@ -20,12 +20,14 @@ import { child } from "./children.ts";
 import { type Effect, type EffectContext, type Progress, waiting } from "./effect.ts";
 import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "./failures.ts";
 import { notify } from "./notices.ts";
+import { participant } from "./participant.ts";
 import { post } from "./post.ts";
 import { sleep, wait } from "./waits.ts";
 import { diff, exec, land } from "./workspace.ts";
 
 const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   spawn,
+  participant,
   turn,
   ask,
   checkpoint,

@@ -22,7 +22,11 @@ import type { Reads } from "../rpc/reads.ts";
 const PAGE = 1000;
 
 /** Returns every presence record. Stale ones have the status `offline`. */
-export async function readRoster(reads: Reads, events: Events, now: () => number): Promise<RosterEntry[]> {
+export async function readRoster(
+  reads: Reads,
+  events: Pick<Events, "rejected">,
+  now: () => number,
+): Promise<RosterEntry[]> {
   const entries = new Map<string, RosterEntry>();
   let cursor: number | undefined;
   for (;;) {

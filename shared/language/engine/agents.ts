@@ -14,7 +14,7 @@ import { keyOf, withAncestors } from "./journal.ts";
 import { type Completion, failure } from "./outcomes.ts";
 
 export class Agents {
-  /** What `spawn()` returned to the program, by agent id. These are unrelated to signed handles. */
+  /** What `spawn` and `participant` returned to the program, by agent id. These are unrelated to signed handles. */
   readonly #handles = new Map<string, AgentHandle>();
   readonly #respawnedIds = new Map<string, string>();
   readonly #lastInQueue = new Map<string, Promise<void>>();
@@ -30,10 +30,10 @@ export class Agents {
     const { kind, status, result, inherited, endedAgent, withdrawn } = entry;
     if (endedAgent !== undefined) this.#ended.add(endedAgent);
     withdrawn?.forEach((path) => this.#withdrawnPaths.add(path));
-    if (kind !== "spawn" || status !== "ok" || !isObject(result)) return;
+    if ((kind !== "spawn" && kind !== "participant") || status !== "ok" || !isObject(result)) return;
     const handle = (inherited?.result ?? result) as AgentHandle;
     this.#handles.set(handle.agent, handle);
-    this.#spawns.set(handle.agent, entry);
+    if (kind === "spawn") this.#spawns.set(handle.agent, entry);
     if (inherited) this.#respawnedIds.set(handle.agent, (result as AgentHandle).agent);
   }
 
@@ -68,9 +68,15 @@ export class Agents {
     return { ready, leave: left.resolve };
   }
 
-  /** Returns a failure unless this run spawned the agent. */
+  /** Returns a failure unless the agent belongs to this run. */
   checkOwn(agent: string): Completion | undefined {
     return this.#handles.has(agent) ? undefined : failure("L4016", `the agent ${agent} was not spawned by this run`);
+  }
+
+  /** Returns a failure for the participant, which no manager runs. */
+  checkManaged(agent: string): Completion | undefined {
+    if (this.#handles.get(agent)?.kind !== "participant") return undefined;
+    return failure("L4016", `${agent} is the run's participant, but this step needs an agent from spawn()`);
   }
 
   /** Reserves the agent's worktree until `endTurn`, or returns why the turn cannot start. */

@@ -1,10 +1,8 @@
 /** Every name that a program can use without declaring it. */
 import type { Json } from "../../protocol/base/canonical.ts";
 import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
-import { describeUnsupported } from "../library/unsupported.ts";
 import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
 import type { Eventual } from "../runtime/eventual.ts";
-import { Halt } from "../runtime/meter.ts";
 import { type Fn, type Value, unsupported } from "../runtime/values.ts";
 import type { EffectKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
@@ -60,9 +58,7 @@ export const BUILTINS: ReadonlyMap<string, Value> = new Map(
     fanOut: step("fanOut", runFanOut),
     conclave: step("conclave", runConclave),
     once: step("once", runOnce),
-    participant: builtin((args, { standard }) => {
-      throw new Halt("L3101", describeUnsupported("participant", args, standard));
-    }, 1),
+    participant: effect("participant"),
     run: builtin(
       (_args, { legacy, walk: { run, programHash } }) =>
         Object.freeze({ id: run.runId, startedAt: run.pins.startedAt, ...(!legacy && { programHash }) }),

@@ -26,14 +26,27 @@ export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Ev
   if (entry?.inherited && branch.walk.trace) return step.deliver(entry);
   return after(step.readyToAct(), () => {
     if (kind === "turn" || kind === "ask") return takeTurn(step);
-    const problem = kind === "spawn" && !branch.cancelled && !wasDispatched(step) && spawnProblem(step.input);
-    if (problem) return record(step, failure("L4000", problem, branch.standard ? "handler-fault" : "bad-request"));
+    const refusal = branch.cancelled ? undefined : refusalOf(step);
+    if (refusal) return record(step, refusal);
     const { worktree } = step.input;
     if (kind === "spawn" && branch.standard && typeof worktree === "string") return spawnAlone(step, worktree);
-    const isChecked = kind === "despawn" && !branch.cancelled;
-    const refusal = isChecked ? branch.walk.agents.checkOwn(step.input["agent"] as string) : undefined;
-    return refusal ? record(step, refusal) : performAndRecord(step);
+    return performAndRecord(step);
   });
+}
+
+/** Returns the failure of a step that the host need not try. */
+function refusalOf(step: Step): Completion | undefined {
+  const { kind, input, branch } = step;
+  const { agents } = branch.walk;
+  const { agent = "", event } = input as Partial<EffectInputs["despawn"] & EffectInputs["wait"]>;
+  if (kind === "despawn") return agents.checkOwn(agent) ?? agents.checkManaged(agent);
+  if (wasDispatched(step)) return undefined;
+  if (kind === "monitor") return agents.checkManaged(agent);
+  if (event?.event === "down") return agents.checkManaged(event.agent);
+  const problem = kind === "spawn" ? spawnProblem(input) : undefined;
+  return problem === undefined
+    ? undefined
+    : failure("L4000", problem, branch.standard ? "handler-fault" : "bad-request");
 }
 
 /** A parsed `persona` is a name, or a record such as `{ persona, model }`, whose fields join the step's input. */

@@ -5,7 +5,7 @@ import { type Completion, failure } from "./outcomes.ts";
 import type { Step } from "./step.ts";
 
 /** The standard's own effects. Those under `cotal` fail in the same way in both languages. */
-const EFFECTS = new Set("spawn turn ask checkpoint sleep wait notify monitor conclave".split(" "));
+const EFFECTS = new Set("spawn participant turn ask checkpoint sleep wait notify monitor conclave".split(" "));
 const FAULT_KINDS = new Set(["handler-fault", "scope-fault", "host"]);
 
 const permitEnd = ({ branch, input }: Step): number =>

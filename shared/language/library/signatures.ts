@@ -184,6 +184,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     },
     ["persona", "inline", "model", "variant", "worktree", "role", "join", "placement", "cwd"],
   ),
+  participant: signature({}, { name: optionalName }),
   turn: signature({ agent }, { name, prompt: text, deadline: timeLimit }, ["agent", "deadline", "prompt"]),
   ask: signature(
     { agent },

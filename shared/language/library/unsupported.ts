@@ -3,8 +3,6 @@ import { isObject } from "../../protocol/base/json.ts";
 
 /** Says why a call of a built-in function is refused, and what to do instead. */
 export function describeUnsupported(callee: string, [first, options]: readonly unknown[], standard: boolean) {
-  if (callee === "participant")
-    return "`participant` is not supported; ask a person with `checkpoint`, or wait for their `message`";
   const isReplied = callee === "replied" || (callee === "wait" && isObject(first) && first["event"] === "replied");
   if (isReplied && standard)
     return "`replied` is not supported in language 2; use the result of `turn`, or `message(channel, { from: agent })`";

@@ -140,6 +140,8 @@ export class Simulator implements Host {
     switch (request.kind) {
       case "spawn":
         return this.#spawn(request.input, at);
+      case "participant":
+        return { agent: "you", persona: "participant", kind: "participant" };
       case "turn":
         return { status: "done", ...(isObject(answer) ? answer : { note: answer }), at };
       case "checkpoint":

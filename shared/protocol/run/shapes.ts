@@ -103,6 +103,8 @@ export const RunStep = z.object({
   child: unlisted(runId),
   /** True for an interrupted `ask` inside `once`, whose result a person is asked for. */
   held: unlisted(z.boolean()),
+  /** Set on a `turn` or `ask` of the run's participant, as `owner.actor`, who answers it like a checkpoint. */
+  participant: unlisted(z.object({ id: z.string(), notices: z.array(z.string()) })),
   /** What a finished `turn` or `ask` used. */
   usage: unlisted(Usage),
 });

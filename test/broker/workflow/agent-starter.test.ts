@@ -47,6 +47,12 @@ test(
       expect(await runs.result(runId)).toMatchObject({ output: [outcome, outcome, outcome] });
     }
 
+    const personal = await runsOf(lead).start({ source: "await participant();" });
+    expect((await runsOf(lead).result(personal.runId)).error).toMatchObject({
+      code: "L4000",
+      message: expect.stringContaining("a managed agent started it"),
+    });
+
     // The worktree does not exist, so `not-found` shows that a request was allowed.
     const worktree = { worktree: "missing", run };
     const change = { worktree: "missing", base: "0".repeat(40), commit: "1".repeat(40) };

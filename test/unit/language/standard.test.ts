@@ -192,6 +192,15 @@ const ROWS: Row[] = [
   ["a relative cwd", `return spawn("b", { cwd: "srv", ${PLACED} });`, "L4000 bad-request", "L4000 handler-fault"],
   ["an unknown runtime", `return spawn("b", { runtime: "tmux" });`, "L4000 bad-request", "L4000 handler-fault"],
   same("an inline persona", `return (await spawn({ name: "b", prompt: "Help.", save: true })).persona;`, "b"),
+  same("a participant", `const me = await participant(); return [me.kind, (await work(me, "1h")).status];`, [
+    "participant",
+    "done",
+  ]),
+  same("an offline participant", `return participant({ name: "me" });`, "L4002 handler-fault", {
+    me: { error: { code: "L4002", message: "offline" } },
+  }),
+  same("despawning the participant", `return cotal.despawn(await participant());`, "L4016 runtime"),
+  same("the participant going down", `return wait(down(await participant()));`, "L4016 runtime"),
   same("once", `return once(() => ask(a, { name: "q", schema: { n: "number" } }), { name: "o" });`, { n: 1 }),
   same("another step inside once", `return once(() => work(a, "1h"), { name: "o" });`, "L4028 runtime"),
 ];
@@ -214,6 +223,7 @@ test.each(ROWS)("%s", async (title, body, ordinary, standard, script) => {
 
 test.each([
   [`return race({ x: () => 1 });`, { winner: "x", value: 1 }],
+  [`const participant = () => 1; return participant();`, 1],
   [`return keys(run());`, ["id", "startedAt"]],
   [`return checkpoint("c", "?", hide({ onExpiry: "escalate" }));`, "L3044 runtime"],
   [`return checkpoint("c", "?", hide({ schema: { type: "integer" } }));`, "L4022 runtime"],
