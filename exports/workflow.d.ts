@@ -247,7 +247,10 @@ declare function once<R>(body: () => R, options: Cotal.Named): Promise<Awaited<R
 /** Returns a handle for whoever started the run, to pass to `turn` or `ask`. They must be online. */
 declare function participant(options?: Partial<Cotal.Named>): Promise<Cotal.Agent & { readonly kind: "participant" }>;
 
-declare function replied(agent: Cotal.Agent): Cotal.Event<Cotal.Message>;
+/** A post by the agent. In language 2, its latest finished turn, with only `agent`, `status`, `note` and `at`. */
+declare function replied(
+  agent: Cotal.Agent,
+): Cotal.Event<Cotal.Message & Partial<Pick<Cotal.Agent, "agent"> & Pick<Cotal.TurnResult, "status" | "note">>>;
 /** `matches` is text that the message must contain. */
 declare function message(
   channel: string | Cotal.Channel,

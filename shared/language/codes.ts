@@ -40,10 +40,6 @@ export const CODES = {
     "an inline persona is invalid",
     "give `name` and `prompt`, and only the other fields that the reference of `spawn` lists, none of them blank",
   ],
-  L3101: [
-    "Cotal does not support this part of the standard language",
-    'see "The standard language" in the language reference',
-  ],
 
   L4000: ["the program or a step failed", "fix the cause, or handle the error with `try` and `catch`"],
   L4001: ["an agent exceeded its permits", "raise `permits` in `spawn`"],

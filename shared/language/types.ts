@@ -100,7 +100,7 @@ export type EffectInputs = {
     cwd?: string;
     /** The engine passes on only the one runtime that managers have. */
     runtime?: string;
-    /** Accepted for compatibility. It has no effect. */
+    /** Has no effect, because agents publish no events. */
     events?: Json;
     onFork?: "respawn" | "adopt";
   };
@@ -124,7 +124,10 @@ export type EffectInputs = {
   };
   /** Result: null, at `dueAt`. */
   sleep: { duration: number };
-  /** Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, reason, at }` (down), or null at `dueAt`. */
+  /**
+   * Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, reason, at }` (down), or null at `dueAt`.
+   * The engine itself observes the standard language's `replied` (`engine/replies.ts`).
+   */
   wait: { event: WaitEvent; timeout?: number; since?: "start" };
   /** Shows `fact` to the agents, as a notice at their next turn. Result: null. */
   notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
@@ -238,6 +241,8 @@ export type JournalEntry = {
   readonly expiresAt?: number;
   /** In the standard language: an agent that this step ended, or found to have ended. */
   readonly endedAgent?: string;
+  /** In the standard language: the agent that finished this turn. */
+  readonly repliedAgent?: string;
   /** In the standard language: the paths of this scope's branches whose agents and notices it has withdrawn. */
   readonly withdrawn?: readonly string[];
 };

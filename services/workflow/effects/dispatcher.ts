@@ -9,6 +9,7 @@
 import { backoffDelay } from "../../../shared/async/backoff.ts";
 import { waitAtMost } from "../../../shared/async/wait.ts";
 import { isInside } from "../../../shared/language/engine/journal.ts";
+import { awaitsTurn } from "../../../shared/language/engine/replies.ts";
 import type { EffectKind, EffectOutcome, EffectRequest, Host, JournalEntry } from "../../../shared/language/types.ts";
 import { toCotalError } from "../../../shared/protocol/base/errors.ts";
 import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
@@ -22,6 +23,7 @@ import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } f
 import { notify } from "./notices.ts";
 import { participant } from "./participant.ts";
 import { post } from "./post.ts";
+import { turnWait } from "./turn-wait.ts";
 import { sleep, wait } from "./waits.ts";
 import { diff, exec, land } from "./workspace.ts";
 
@@ -49,6 +51,8 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
 const SETTLE_MS = 2000;
 
 const effectOf = (kind: EffectKind): Effect<EffectKind> => EFFECTS[kind] as Effect<EffectKind>;
+const effectFor = (request: EffectRequest): Effect<EffectKind> =>
+  awaitsTurn(request) ? (turnWait as Effect<EffectKind>) : effectOf(request.kind);
 const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS, kind);
 
 type OpenEffect = {
@@ -102,14 +106,14 @@ export function createDispatcher(run: EffectContext): Dispatcher {
   };
   const cancel: Host["cancel"] = async (request) => {
     await detach(request.requestId);
-    const progress = await effectOf(request.kind).peek?.(run, request).catch(ignoreRejection);
+    const progress = await effectFor(request).peek?.(run, request).catch(ignoreRejection);
     if (progress !== undefined && progress.status !== "waiting") return progress;
-    await effectOf(request.kind).stop?.(run, request).catch(ignoreRejection);
+    await effectFor(request).stop?.(run, request).catch(ignoreRejection);
     return undefined;
   };
 
   return {
-    effects: { prepare: (request) => effectOf(request.kind).prepare?.(run, request), perform, cancel },
+    effects: { prepare: (request) => effectFor(request).prepare?.(run, request), perform, cancel },
     idleState: (requests = []) => {
       // Loading the run again would interrupt an `ask` inside `once`, so the run stays in memory.
       if (requests.some(({ kind, key }) => kind === "ask" && isInside("once", key))) return undefined;
@@ -131,7 +135,7 @@ export function createDispatcher(run: EffectContext): Dispatcher {
 /** A rejected request fails the step. After any other error, such as an outage, the effect waits and tries again. */
 async function advance(run: EffectContext, request: EffectRequest, effect: OpenEffect): Promise<Progress> {
   try {
-    const progress = await effectOf(request.kind).advance(run, request);
+    const progress = await effectFor(request).advance(run, request);
     effect.retry = progress.status === "waiting" ? progress.retry : undefined;
     return progress;
   } catch (thrown) {

@@ -12,6 +12,7 @@ import { mapFields } from "../runtime/data.ts";
 import type { AgentHandle, JournalEntry } from "../types.ts";
 import { keyOf, withAncestors } from "./journal.ts";
 import { type Completion, failure } from "./outcomes.ts";
+import { Replies } from "./replies.ts";
 
 export class Agents {
   /** What `spawn` and `participant` returned to the program, by agent id. These are unrelated to signed handles. */
@@ -25,9 +26,11 @@ export class Agents {
   readonly #withdrawnPaths = new Set<string>();
   /** In the standard language: the worktrees in which an agent is being spawned. */
   readonly spawningIn = new Set<string>();
+  readonly replies = new Replies();
 
   register(entry: JournalEntry): void {
     const { kind, status, result, inherited, endedAgent, withdrawn } = entry;
+    this.replies.register(entry);
     if (endedAgent !== undefined) this.#ended.add(endedAgent);
     withdrawn?.forEach((path) => this.#withdrawnPaths.add(path));
     if ((kind !== "spawn" && kind !== "participant") || status !== "ok" || !isObject(result)) return;

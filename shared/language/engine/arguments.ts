@@ -10,9 +10,7 @@ import {
   signatureFor,
 } from "../library/signatures.ts";
 import { NAME_HINT, isReleasedName } from "../library/step-name.ts";
-import { describeUnsupported } from "../library/unsupported.ts";
 import { toJson } from "../runtime/data.ts";
-import { Halt } from "../runtime/meter.ts";
 import { type Context, Fn, type Value, type ValueRecord, describe, fault, isRecord } from "../runtime/values.ts";
 import type { JsonRecord } from "../types.ts";
 
@@ -47,9 +45,6 @@ function wasRefused(key: string, field: Field, value: Json): boolean {
 
 export function parseArguments(callee: string, base: Signature, args: Value[], context: Context): Arguments {
   const signature = signatureFor(base, context);
-  // A program that could catch this would take a path that it does not take in the standard.
-  const unsupported = context.legacy ? undefined : describeUnsupported(callee, args, context.standard);
-  if (unsupported !== undefined) throw new Halt("L3101", unsupported);
   if (!context.legacy && hasExtraArguments(signature, args)) throw fault("L4016", describeExtra(callee, signature));
   const parsed: Arguments = { name: "", input: {}, local: {} };
   const addArgument = (key: string, declared: Field, value: Value): void => {

@@ -10,6 +10,7 @@ import type { AgentHandle, EffectOutcome, EffectRequest } from "../types.ts";
 import { CANCELLED } from "./branch.ts";
 import { keyOf, requestIdOf, withAncestors } from "./journal.ts";
 import { type Completion, recordable } from "./outcomes.ts";
+import { awaitsTurn } from "./replies.ts";
 import { expiryOf, toStandardOutcome } from "./standard.ts";
 import type { Step } from "./step.ts";
 import { hostFailure } from "./walk.ts";
@@ -65,7 +66,9 @@ export async function dispatch(step: Step, attempt: number): Promise<Completion>
   walk.open.set(key, request);
   // The pending entry must be durable before the host acts.
   await walk.appended;
-  const outcome = (await perform(step, request)) ?? (await cancel(step, request));
+  const outcome = awaitsTurn(request)
+    ? await awaitTurn(step, request)
+    : ((await perform(step, request)) ?? (await cancel(step, request)));
   if (outcome === undefined) throw recordCancelled(step);
   if (outcome.status === "refused") {
     const message = truncate(outcome.reason);
@@ -92,14 +95,29 @@ function prepare({ branch: { walk }, key }: Step, request: EffectRequest): Promi
   }
 }
 
-/** Returns undefined if the branch is cancelled first. */
-export async function perform({ branch, key }: Step, request: EffectRequest): Promise<EffectOutcome | undefined> {
+async function awaitTurn(step: Step, request: EffectRequest): Promise<EffectOutcome | undefined> {
+  const { replies } = step.branch.walk.agents;
+  // The request may have a fork's own id for the agent.
+  const { agent } = step.input["event"] as { agent: string };
+  const known = replies.outcomeOf(agent, request);
+  if (known !== undefined) return known;
+  const timedOut = (await perform(step, request, replies.any(agent))) ?? (await cancel(step, request));
+  return replies.outcomeOf(agent, request) ?? timedOut;
+}
+
+/** Returns undefined if the branch is cancelled first, or `unless` resolves first. */
+export async function perform(
+  { branch, key }: Step,
+  request: EffectRequest,
+  unless?: Promise<void>,
+): Promise<EffectOutcome | undefined> {
   const { walk } = branch;
   walk.assertRunning();
   if (branch.cancelled) return undefined;
   walk.performing.add(request);
   try {
-    return await branch.untilCancelled(walk.host.perform(request));
+    const performing = walk.host.perform(request);
+    return await branch.untilCancelled(unless ? Promise.race([performing, unless.then(() => undefined)]) : performing);
   } catch (cause) {
     throw hostFailure(key, cause);
   } finally {

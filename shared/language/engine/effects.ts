@@ -14,7 +14,7 @@ import { dispatch } from "./dispatch.ts";
 import { askPerson, stopInterrupted } from "./hold.ts";
 import { isInside } from "./journal.ts";
 import { type Completion, failure, schemaMismatch } from "./outcomes.ts";
-import { checkWallClock, checkWorktreeIsFree, endedAgentOf, toStandardOutcome } from "./standard.ts";
+import { agentFieldsOf, checkWallClock, checkWorktreeIsFree, toStandardOutcome } from "./standard.ts";
 import { Step } from "./step.ts";
 
 export function runEffect(kind: EffectKind, args: Arguments, branch: Branch): Eventual<Value> {
@@ -43,6 +43,7 @@ function refusalOf(step: Step): Completion | undefined {
   if (wasDispatched(step)) return undefined;
   if (kind === "monitor") return agents.checkManaged(agent);
   if (event?.event === "down") return agents.checkManaged(event.agent);
+  if (event?.event === "replied" && branch.standard) return agents.checkOwn(event.agent);
   const problem = kind === "spawn" ? spawnProblem(input) : undefined;
   return problem === undefined
     ? undefined
@@ -72,6 +73,8 @@ export function runWait(args: Arguments, branch: Branch): Eventual<Value> {
   const { event, since } = args.input as EffectInputs["wait"];
   if (since !== undefined && (event.event === "idle" || event.event === "down"))
     throw fault("L3011", "`since` can be used only with message() and replied()");
+  if (since !== undefined && event.event === "replied" && branch.standard)
+    throw fault("L3011", "in language 2, `since` can be used only with message()");
   return runEffect("wait", args, branch);
 }
 
@@ -105,7 +108,7 @@ async function performAndRecord(step: Step): Promise<Value> {
 
 export function record(step: Step, outcome: Completion, endedAt = step.now()): Value {
   const { startedAt } = step.entry ?? step.begin({});
-  const fields = step.branch.standard ? { ...outcome, ...endedAgentOf(step, outcome) } : outcome;
+  const fields = step.branch.standard ? { ...outcome, ...agentFieldsOf(step, outcome) } : outcome;
   return step.deliver(step.settle(fields, Math.max(startedAt, endedAt)));
 }
 

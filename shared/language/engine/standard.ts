@@ -45,9 +45,13 @@ export function toStandardOutcome(step: Step, outcome: Completion): Completion {
   return as({ kind: "handler-fault", detail: { ...(isObject(detail) && detail), cause: kind } });
 }
 
-/** Notes an agent that has ended, so that another may be spawned in its worktree. */
-export function endedAgentOf({ kind, input }: Step, outcome: Completion): Pick<JournalEntry, "endedAgent"> {
+/** Notes an agent that has finished a turn, or that has ended, so that another may be spawned in its worktree. */
+export function agentFieldsOf(
+  { kind, input }: Step,
+  outcome: Completion,
+): Pick<JournalEntry, "endedAgent" | "repliedAgent"> {
   const { agent, event } = input as Partial<EffectInputs["turn"] & EffectInputs["wait"]>;
+  if (outcome.status === "ok" && kind === "turn" && agent !== undefined) return { repliedAgent: agent };
   if (outcome.status === "ok" && event?.event === "down" && outcome.result !== null) return { endedAgent: event.agent };
   const hasEnded = outcome.status === "ok" ? kind === "despawn" : outcome.error.code === "L4002";
   return hasEnded && agent !== undefined ? { endedAgent: agent } : {};

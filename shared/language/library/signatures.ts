@@ -172,7 +172,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
       supervise: anyJson,
       onFork: { schema: z.enum(["respawn", "adopt"]) },
-      // Accepted for compatibility. It has no effect.
+      // Agents publish no events, so there is nothing to turn off.
       events: anyJson,
       placement: {
         schema: z.strictObject({ endpoint: z.literal(EndpointName.Manager), instanceId: Label }),

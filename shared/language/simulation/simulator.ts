@@ -2,6 +2,7 @@
 import type { Json } from "../../protocol/base/canonical.ts";
 import { isObject } from "../../protocol/base/json.ts";
 import { type Completion, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
+import { awaitsTurn } from "../engine/replies.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
 import type {
   EffectInputs,
@@ -86,13 +87,15 @@ export class Simulator implements Host {
     for (const [id, { outcome, fire }] of this.#timers) {
       if (outcome.endedAt > next) continue;
       this.#timers.delete(id);
-      fire(outcome);
+      fire(next === Infinity ? { ...outcome, endedAt: this.time } : outcome);
     }
   }
 
   #decide(request: EffectRequest): Timed | undefined {
     const { startedAt, dueAt = Infinity } = request;
-    if (request.kind === "sleep") return { status: "ok", result: null, endedAt: dueAt };
+    if (awaitsTurn(request) && dueAt === Infinity)
+      return { ...failure("L6001", "the agent finishes no turn, so this wait would never end"), endedAt: dueAt };
+    if (request.kind === "sleep" || awaitsTurn(request)) return { status: "ok", result: null, endedAt: dueAt };
     if ((request.kind === "turn" || request.kind === "ask") && this.#despawned.has(request.input.agent))
       return { ...failure("L4002", `${request.input.agent} has ended: despawned`), endedAt: startedAt };
     if (!this.#usePermit(request)) return { ...failure("L4001"), endedAt: startedAt };

@@ -20,7 +20,6 @@ import {
 } from "../library/signatures.ts";
 import { spawnProblem } from "../library/spawn-options.ts";
 import { isStandardName } from "../library/step-name.ts";
-import { describeUnsupported } from "../library/unsupported.ts";
 import { type Node, type Report, type Reporter, childrenOf, isFunction, keyName } from "./tree.ts";
 
 export type CallChecker = Reporter & {
@@ -85,8 +84,6 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
     const fix = "write `sort(list, (item) => item.field)`, or `list.toSorted((a, b) => ...)`";
     checker.error("L4016", second, "`sort` takes a key function, not a comparator", fix);
   }
-  const unsupported = describeUnsupported(name, call.arguments.map(outline), checker.standard);
-  if (unsupported !== undefined) return checker.error("L3101", call, unsupported);
   const signature = SIGNATURES.get(name);
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
   checkArguments(name, signatureFor(signature, { standard: checker.standard, legacy: false }), call, checker);

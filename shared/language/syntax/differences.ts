@@ -44,10 +44,8 @@ const DIFFERENCES = new Map(
       literalValue(optionOf(options, "onExpiry")) === "escalate" &&
       'returns the status "expired" if the escalation expires too, instead of throwing L4007',
     spawn: ([, options]) =>
-      literalValue(optionOf(options, "events")) === false
-        ? "turns off the agent's events for `events: false`, which has no effect here"
-        : optionOf(optionOf(options, "permits"), "wallClock") !== undefined &&
-          "with `wallClock` also refuses a turn whose deadline lies beyond that time",
+      optionOf(optionOf(options, "permits"), "wallClock") !== undefined &&
+      "with `wallClock` also refuses a turn whose deadline lies beyond that time",
   }),
 );
 

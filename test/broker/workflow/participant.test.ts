@@ -117,3 +117,23 @@ test("run start is online for its participant, and says how to answer", async ()
   await space.plane.json("run", "answer", runId, step, "--value", value);
   expect(await started.ended).toMatchObject({ code: 0, out: expect.stringContaining('Output: "TEXT"') });
 });
+
+test("a wait for replied gets a turn that ended before its timeout, even if no host ran until afterwards", async () => {
+  const source = `const me = await participant();
+    cotal.output(await parallel({
+      reply: () => wait(replied(me), { name: "reply", timeout: "4s" }),
+      work: () => turn(me, { name: "work", prompt: "Hurry." }),
+    }));`;
+  const { runId } = await runsOf(await onlineActor("hasty")).start({ source, language: "2" });
+  const id = await untilAsked("Hurry.");
+  const dueAt = async () => (await space.runs.steps(runId)).steps.find(({ name }) => name === "reply")?.deadline;
+  await until("the wait has begun", async () => (await dueAt()) !== undefined);
+  const deadline = (await dueAt()) ?? 0;
+  await opened.close();
+  const { settledAt: at = 0 } = await approvalsOf(space.session).approve(id, { value: {} });
+  await until("the timeout has passed", () => Date.now() > deadline, 60_000);
+  opened = await space.openHost();
+  // On a stalled machine, the answer can really be late.
+  const reply = at <= deadline ? { agent: "hasty", status: "done", at } : null;
+  expect((await space.runs.result(runId)).output).toEqual({ reply, work: { status: "done", at } });
+});

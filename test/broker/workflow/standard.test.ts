@@ -108,3 +108,30 @@ test("after a restart, a person gives the result of an ask inside once", async (
   expect(await space.runs.result(runId)).toMatchObject({ state: "completed", output: { n: 7 } });
   expect((await agents())[0]?.turns).toBe(0);
 });
+
+test("replied returns the agent's finished turn, also across a restart of the host", async () => {
+  const source = `
+    const coder = await spawn("coder", { events: false });
+    const early = await wait(replied(coder), { timeout: "1ms" });
+    await checkpoint("go", "Go?");
+    const { work, reply } = await parallel({
+      work: () => turn(coder, { name: "work" }),
+      reply: () => wait(replied(coder), { name: "reply", timeout: "1h" }),
+    });
+    cotal.output({ early, expected: { agent: coder.agent, ...work }, replies: [reply, await wait(replied(coder))] });`;
+  const { runId } = await space.runs.start({ source, language: "2" });
+  const agents = agentsOf(space.session);
+  await space.untilPending(runId, "go");
+  const [coder = ""] = (await agents.list({ run: runId })).agents;
+  await agents.control(coder, "pause");
+  await space.runs.answer(runId);
+  await space.untilPending(runId, "reply");
+  await space.untilState(runId, "waiting");
+  await opened.close();
+  await agents.control(coder, "resume");
+  opened = await space.openHost();
+  const { output } = await space.runs.result(runId);
+  const { expected } = output as { expected: object };
+  expect(expected).toMatchObject({ status: "done", note: expect.stringContaining("pretended") });
+  expect(output).toEqual({ early: null, expected, replies: [expected, expected] });
+});

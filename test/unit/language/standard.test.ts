@@ -9,6 +9,7 @@ vi.setConfig({ testTimeout: 60_000 });
 
 const WEEK = 7 * 86_400_000;
 const SLOW = { after: "100d" };
+const POST = { from: "someone", text: "text" };
 const PLACED = 'placement: { endpoint: "manager", instanceId: "m" }';
 
 /** The output is the body's result, or `CODE KIND` of its error. `hide` keeps a value from the checker. */
@@ -130,7 +131,49 @@ const ROWS: Row[] = [
     "v",
   ),
   same("a worktree with a path", `return (await spawn("b", { worktree: "feat/x.y" })).worktree;`, "feat/x.y"),
-  ["replied", `return (await wait(hide(replied)(a))).text;`, "text", "L3101"],
+  [
+    "replied after two turns",
+    `await work(a, "1h"); await work(a, "1h"); await sleep("1s"); await wait(replied(a)); return wait(replied(a));`,
+    { ...POST, at: 3000 },
+    { agent: "a-1", status: "blocked", note: "two", at: 2000 },
+    {
+      work: [
+        { result: "one", after: "1s" },
+        { result: { status: "blocked", note: "two" }, after: "1s" },
+      ],
+    },
+  ],
+  [
+    "replied during a turn",
+    `const twice = async () => { await work(a, "1h"); await work(a, "1h"); };
+     return (await parallel({ x: twice, y: () => wait(replied(a)) })).y;`,
+    { ...POST, at: 0 },
+    { agent: "a-1", status: "done", note: "one", at: 1000 },
+    { work: [{ result: "one", after: "1s" }, { result: "two" }] },
+  ],
+  [
+    "replied in a race with its turn",
+    `return (await race({ x: () => wait(replied(a)), y: () => work(a, "1h") })).index;`,
+    "y",
+    "x",
+    { work: { after: "1s" }, wait: SLOW },
+  ],
+  [
+    "replied after its timeout",
+    `return (await parallel({ x: () => work(a, "1h"), y: () => wait(replied(a), { timeout: "1s" }) })).y;`,
+    { ...POST, at: 0 },
+    null,
+    { work: { after: "2s" } },
+  ],
+  [
+    "replied after an ask and another agent's turn",
+    `await ask(a, { name: "q", schema: {} }); await work(await spawn("b"), "1h"); return wait(replied(a));`,
+    { ...POST, at: 0 },
+    "L6001 runtime",
+  ],
+  ["replied of a stranger", `return wait(replied({ agent: "x" }));`, { ...POST, at: 0 }, "L4016 runtime"],
+  ["replied since the start", `return wait(replied(a), { since: "start" });`, { ...POST, at: 0 }, "L3011 runtime"],
+  same("events", `return (await spawn("b", { events: false })).persona;`, "b"),
   same("down", `await monitor(a); return (await wait(down(a))).reason;`, "lapsed"),
   ["free text in a notice", `return notify([a], hide({ decision: "Go on", outcome: "ok" }));`, null, "L3043 runtime"],
   [
