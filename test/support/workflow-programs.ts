@@ -37,6 +37,18 @@ export const WORKSPACE_PROGRAM: SampleProgram = {
   output: [[false, true], "timeout", ["a.js"], [false, true]],
 };
 
+/** Apart from the others, because a real space would need an online starter and an agent program for it. */
+export const PARTICIPANT_PROGRAM: SampleProgram = {
+  name: "a participant and an inline persona",
+  source: `
+    const me = await participant();
+    const critic = await spawn({ name: "critic", prompt: "Find flaws." });
+    const { to } = await turn(critic, { name: "review" });
+    cotal.output([me.kind, to.kind, (await turn(to, { name: "decide" })).note]);`,
+  script: { review: { result: { status: "handoff", to: "participant" } }, decide: { result: "Ship it.", after: "1h" } },
+  output: ["participant", "participant", "Ship it."],
+};
+
 export const SAMPLE_PROGRAMS: readonly SampleProgram[] = [
   {
     name: "sleep, post and wait",

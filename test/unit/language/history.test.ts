@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { compile, describeSteps, planFork, planMigration } from "../../../shared/language/index.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
+import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
 
 const SPAWN = `const a = await spawn("coder");\n`;
 const RACE = `await race({ quick: () => sleep("1s"), slow: () => sleep("1h") });`;
@@ -23,7 +23,7 @@ test("a timeline has the input and line of each step, also in a losing branch", 
   ]);
 });
 
-test.each([...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM])(
+test.each([...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM])(
   "F2.13 adding a last step is a valid migration at any point: $name",
   async ({ source, script }) => {
     const host = new TestHost(script);

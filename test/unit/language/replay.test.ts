@@ -13,7 +13,7 @@ import { STEP_SIGNATURES } from "../../../shared/language/library/signatures.ts"
 import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../support/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
+import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
 
 /** Stops a run at each of the given journal lengths, then lets it finish, and then replays it. */
 async function expectSameAfterStops(
@@ -32,7 +32,7 @@ async function expectSameAfterStops(
   expect(host.violations).toEqual([]);
 }
 
-const PROGRAMS = [...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM];
+const PROGRAMS = [...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
 
 test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", async ({ source, script, output }) => {
   const program = compile(source);
