@@ -22,7 +22,7 @@ import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "../plane/dependencies.ts";
 import { enrolForwarded } from "../plane/enrol.ts";
 import { type ActorPermissions, excessDelegation, excessPermission } from "../plane/envelope.ts";
-import { takeOverActor } from "../plane/takeover.ts";
+import { finishTakeover, takeOverActor } from "../plane/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
@@ -103,6 +103,8 @@ export async function resumeAgent(deps: PlaneDeps, agent: AgentRef): Promise<Enr
     await deps.ledger.cas("auth", actorKey.actor(row), { ...row, secretDigest: agent.secretDigest }, revision);
   }
   const who = principal(row.owner, row.actor);
+  // The manager resumes an agent before each takeover, so it could never retry one that left the gate frozen.
+  await finishTakeover(deps, who, row.lifecycleUid);
   await enrolForwarded(deps, deps.lifecycleQueue, who, { by: "agent" });
   const { lifecycleUid: parentUid, ...parent } = row.parent;
   return { ...who, uid: row.lifecycleUid, parent: { ...parent, uid: parentUid } };

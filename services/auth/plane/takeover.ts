@@ -6,7 +6,7 @@
  */
 import { takeOver, takeoverOpId } from "../../../shared/ledger/lifecycle/takeover.ts";
 import { stageTakeover } from "../../../shared/ledger/lifecycle/takeover-stage.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
+import { readGate, readHead } from "../../../shared/ledger/transitions.ts";
 import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
 import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
 import type { PlaneDeps } from "./dependencies.ts";
@@ -39,4 +39,14 @@ export async function takeOverActor(
       assertDisconnected(await disconnectLifecycle(deps, who, uid), who, deps.now());
     });
   });
+}
+
+/** Completes a takeover that holds the lifecycle's gate, if there is one. Throws as `takeOverActor` does. */
+export async function finishTakeover(deps: PlaneDeps, who: Principal, uid: string): Promise<void> {
+  const gate = (await readGate(deps.ledger, uid))?.value;
+  if (gate?.state !== "frozen" || gate.op.kind !== "takeover") return;
+  const current = (await readHead(deps.ledger, who))?.value.processEpoch ?? 1;
+  // It may have stopped before or after it advanced the epoch.
+  const epoch = [current, current - 1].find((one) => takeoverOpId(uid, one) === gate.op.opId);
+  if (epoch !== undefined) await takeOverActor(deps, who, uid, epoch);
 }

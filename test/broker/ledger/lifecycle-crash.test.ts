@@ -3,6 +3,7 @@
  * crash, and another process must complete the same operation.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { resumeAgent, takeOverAgent } from "../../../services/auth/managed/agents.ts";
 import type { ActorAdministration, Authority } from "../../../services/auth/plane/authority-type.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import {
@@ -261,6 +262,27 @@ describe("W131.07 takeover crashes", () => {
       );
       // Stage, gate, root, head, gate.
       expect(writes).toBe(5);
+    },
+    120_000,
+  );
+
+  test.each(WHEN)(
+    "%s each write: resuming a managed agent completes its takeover, so that its manager can restart it",
+    async (when) => {
+      const spawner = { owner: OWNER, actor: `spawner_${when}` };
+      const { uid: spawnerUid } = await plane().enrol(spawner, SIGN_IN);
+      const parent = { ...spawner, lifecycleUid: spawnerUid };
+      // Stage, gate, head, gate: this agent has no root credential to revoke.
+      for (let at = 1; at <= 4; at += 1) {
+        const agent = { owner: OWNER, actor: `agent_${when}_${at}`, secretDigest: "0".repeat(64) };
+        await plane().grant({ ...agent, ...EVERYTHING, name: agent.actor, kind: "managed", parent });
+        const { uid } = await resumeAgent(parts(), agent);
+        await takeOverAgent(parts({ at, when }), agent).then(() => expect.unreachable(), expectDied);
+        expect(await resumeAgent(parts(), agent)).toMatchObject({ uid });
+        expect(await gateOf(uid)).toMatchObject({ state: "open" });
+        const { processEpoch } = await headOf(agent);
+        expect(await takeOverAgent(parts(), agent)).toEqual({ epoch: processEpoch + 1 });
+      }
     },
     120_000,
   );
