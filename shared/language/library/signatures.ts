@@ -139,7 +139,11 @@ const timeLimit: Field = { schema: Duration, legacy: interval };
 const agents: Field = { schema: Agents, legacy: { schema: z.array(Agent).min(1).max(256) } };
 const anyJson: Field = { schema: z.unknown() };
 const worktree: Field = {
-  schema: Label.regex(/^[A-Za-z0-9][\w.-]*(?:\/[A-Za-z0-9][\w.-]*)*$/, 'expected a name such as "fix" or "feat/x.y"'),
+  // A name never becomes a path (`managedWorktree`), so one that looks like a path outside is a mistake.
+  schema: line(4096).refine(
+    (text) => !/^\s*$|^\/|(?:^|\/)\.\.?(?:\/|$)/.test(text),
+    'expected a name such as "fix" or "feat/x.y"',
+  ),
   code: "L3048",
   legacy: { schema: z.string().regex(PLAIN_WORKTREE, "expected up to 64 letters, digits, - and _") },
 };
@@ -169,7 +173,10 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
       worktree,
       join: { schema: z.array(Channel).max(64), code: "L3048" },
       role: { schema: Name, code: "L3048" },
-      permits: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
+      permits: {
+        schema: z.strictObject({ turns: Count.optional(), wallClock: Duration.optional() }),
+        legacy: { schema: z.strictObject({ turns: Count.optional(), wallClock: Interval.optional() }) },
+      },
       supervise: anyJson,
       onFork: { schema: z.enum(["respawn", "adopt"]) },
       // Agents publish no events, so there is nothing to turn off.

@@ -18,7 +18,7 @@ import { type Answer, type Script, labelFor, placeholder } from "./script.ts";
 
 type Timed = Completion & { readonly endedAt: number };
 type Timer = { readonly outcome: Timed; readonly fire: (outcome: Timed) => void };
-/** What a spawned agent may still use: its remaining turns, and the latest time at which one may start. */
+/** What a spawned agent may still use: its remaining turns, and the time from which none may start. */
 type Permits = { turns: number; readonly until: number };
 
 export class Simulator implements Host {
@@ -119,7 +119,7 @@ export class Simulator implements Host {
       request.kind === "turn" || request.kind === "ask" ? this.#agents.get(request.input.agent) : undefined;
     if (permits === undefined) return true;
     permits.turns -= 1;
-    return permits.turns >= 0 && request.startedAt <= permits.until;
+    return permits.turns >= 0 && request.startedAt < permits.until;
   }
 
   /** The last answer of a list repeats. */

@@ -1,6 +1,8 @@
 /** Language 2 and `once` on a real space. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { z } from "zod";
 import { agentsOf } from "../../../shared/client/agents/agents.ts";
+import { NameRow, nameKey } from "../../../shared/protocol/ledger/agent-rows.ts";
 import { readJournal } from "../../../services/workflow/store/journal-reader.ts";
 import { until } from "../../support/until.ts";
 import type { TestHost } from "../../support/workflow-host.ts";
@@ -61,6 +63,8 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
     const results = [
       await codeOf(() => ask(coder, { name: "late", schema: {}, deadline: "0s" })),
       await codeOf(() => spawn("coder", { placement: ${placement} })),
+      await codeOf(async () => turn(await spawn("coder", { permits: { wallClock: "0s" } }), { name: "none" })),
+      await conclave([], () => "empty", { name: "a--b" }),
       (await checkpoint("instant", "?", { timeout: "0s", onExpiry: "escalate" })).status,
     ];
     await monitor(coder);
@@ -71,6 +75,9 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
   await space.runs.answer(runId, { step: "decide" });
   await space.untilPending(runId, "inspect");
   const { entries } = await readJournal(opened.host.store, runId);
+  const name = z.object({ agent: z.string() }).parse(entries.find(({ status }) => status === "ok")?.result).agent;
+  const claim = await opened.host.store.records.require(nameKey(space.session.me.principal.owner, name), NameRow);
+  expect(claim.value.claimant?.args.supervise).toEqual({ maxRestarts: 1, restartWindowMs: 600_000 });
   const carried = { notices: [{ text: '{"decision":"scope","outcome":"kept"}' }] };
   expect(entries.find(({ kind }) => kind === "turn")?.external).toMatchObject(carried);
   await until("only the loser's agent has stopped", async () => {
@@ -84,7 +91,14 @@ test("language 2 despawns a loser's agent, withdraws its notice, and takes the s
   });
   await space.runs.answer(runId, { step: "inspect" });
   expect(await space.runs.result(runId)).toMatchObject({
-    output: [["L4006", "ask-deadline"], ["L4000", "handler-fault"], "expired", "lapsed"],
+    output: [
+      ["L4006", "ask-deadline"],
+      ["L4000", "handler-fault"],
+      ["L4001", "permit-wall-clock"],
+      "empty",
+      "expired",
+      "lapsed",
+    ],
   });
 });
 

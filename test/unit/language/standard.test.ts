@@ -130,6 +130,18 @@ const ROWS: Row[] = [
     `await race({ x: async () => { await spawn("b", { worktree: "v" }); await sleep("1h"); }, y: () => sleep("1s") }); return (await spawn("c", { worktree: "v" })).worktree;`,
     "v",
   ),
+  same(
+    "any text as a worktree",
+    `return (await spawn("b", { worktree: "_fix @ " + "é".repeat(300) })).worktree.length;`,
+    307,
+  ),
+  [
+    "a zero wallClock",
+    `return turn(await spawn("b", { permits: { wallClock: "0s" } }), { name: "t" });`,
+    "L4001 runtime",
+    "L4001 permit-wall-clock",
+  ],
+  same("a conclave without members", `return conclave([], () => 1, { name: "a--b" });`, 1),
   same("a worktree with a path", `return (await spawn("b", { worktree: "feat/x.y" })).worktree;`, "feat/x.y"),
   [
     "replied after two turns",
@@ -271,6 +283,7 @@ test.each([
   [`return checkpoint("c", "?", hide({ onExpiry: "escalate" }));`, "L3044 runtime"],
   [`return checkpoint("c", "?", hide({ schema: { type: "integer" } }));`, "L4022 runtime"],
   [`return work(a, "0s");`, "L3011 runtime"],
+  [`return spawn("b", hide({ permits: { wallClock: "0s" } }));`, "L3011 runtime"],
   [`return spawn("b", hide({ worktree: "feat/x" }));`, "L3048 runtime"],
   [`return spawn("b", hide({ cwd: "/srv" }));`, "L3011 runtime"],
   [`return spawn(hide({ name: "b", prompt: "Help." }));`, "L4016 runtime"],
