@@ -35,6 +35,7 @@ afterAll(async () => {
 /** Restarts the host while the run is at its checkpoint `pause`, and returns the run's result. */
 async function finishAfterRestart(runId: string) {
   await space.untilPending(runId, "pause");
+  await space.untilState(runId, "waiting");
   await opened.close();
   opened = await space.openHost();
   await space.runs.answer(runId);
