@@ -1,11 +1,14 @@
 /** The behaviour and warnings of `cotal up --open`. */
-import { jetstreamManager } from "@nats-io/jetstream";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
 import { type TestPlane, cli, eventually, matching, startPlane, textsOf } from "../support/cli.ts";
 
 // Each test runs many processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+const FILLER = new Uint8Array(1e6);
 
 let plane: TestPlane;
 beforeAll(async () => {
@@ -112,6 +115,25 @@ describe("an open space", () => {
       check: "store shape",
       message: matching(/CHAT_main: discard/),
     });
+    expect((await plane.run("doctor")).code).toBe(0);
+  });
+
+  test("doctor suggests a retention once results take 10 MB, and its command removes the finding", async () => {
+    const nc = await connect({ servers: plane.server });
+    onTestFinished(() => nc.close());
+    const store = (n: number) =>
+      jetstream(nc).publish(`${spaceSubjects("main").epfAll.slice(0, -1)}filler.${n}`, FILLER);
+    for (let n = 1; n < 10; n += 1) await store(n);
+    expect((await plane.run("doctor")).code).toBe(0);
+
+    await store(10);
+    const ran = await plane.run("doctor", "--json");
+    expect(ran.code).toBe(5);
+    const [finding] = ran.items();
+    expect(finding).toMatchObject({ check: "retention", level: "warning", message: matching(/take 10 MB/) });
+
+    const [, command = ""] = String(finding?.["next"]).split(" cotal ");
+    await plane.json(...command.split(" "));
     expect((await plane.run("doctor")).code).toBe(0);
   });
 });
