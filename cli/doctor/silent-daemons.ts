@@ -6,7 +6,7 @@ import { runningPlane } from "../../launcher/plane-record.ts";
 import { isCode } from "../../shared/broker/errors.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
 import { DAEMONS, type DaemonName } from "../../shared/trust/daemons.ts";
-import { containerAdvice, deploymentOf } from "../../shared/trust/deployment.ts";
+import { containerAdvice, deploymentOf, deploysDaemon } from "../../shared/trust/deployment.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 import { waitForLocalDaemon } from "../connection/wait-for-space.ts";
@@ -58,8 +58,8 @@ async function isUsed(target: Target, client: Pick<CommandClient, "endpoints">, 
   if (isLaunched(target)) return runningPlane(target.state)?.daemons?.includes(daemon) === true;
   // The delivery service reads the registry, also for the check that failed. If it is down, the daemon may well be up.
   const registered = await withCoreDaemon(target, "delivery", () => client.endpoints.endpoints(daemon));
-  // Compose runs every daemon, so one that has never registered has failed to start.
-  return registered.length > 0 || deploymentOf(target.state) === "compose";
+  // A daemon that the deployment runs but that has never registered has failed to start.
+  return registered.length > 0 || deploysDaemon(daemon, target.state);
 }
 
 /** In containers, an exchange that cannot be reached means that `auth-edge` is down, or the proxy in front of it. */
