@@ -84,8 +84,8 @@ function openPrivately(link: string): void {
   openInBrowser(pathToFileURL(file));
 }
 
-async function operatorReport(target: Target): Promise<OperatorReport> {
-  const { findings, notes = [] } = await diagnose(target, !target.hasExplicitServer);
+export async function operatorReport(target: Target): Promise<OperatorReport> {
+  const { findings, notes = [] } = await diagnose(target, !target.hasExplicitServer, { everyService: true });
   try {
     const { members, queues } = await readAsOperator(target, operatorCredentials(target), undefined);
     const behind = members.filter(({ tiers }) => tiers.some(isWaiting)).slice(0, MAX_BACKLOGS);

@@ -35,7 +35,7 @@ async function runChecks({ options, out, target: getTarget }: Invocation<object>
     const target = getTarget();
     const credentials = await namedCredentials(target, options, out);
     // Also check this machine's processes, unless the user named a server.
-    return await diagnose(target, !target.hasExplicitServer, credentials, out);
+    return await diagnose(target, !target.hasExplicitServer, { credentials, out, everyService: true });
   } catch (thrown) {
     if (thrown instanceof UsageError) throw thrown;
     return { findings: [asFinding("state folder", thrown)], checked: [] };

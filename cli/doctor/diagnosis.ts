@@ -52,6 +52,12 @@ export type Diagnosis = {
   readonly checked: readonly string[];
 };
 
+type DiagnoseOptions = {
+  readonly credentials?: Credentials | undefined;
+  readonly out?: Output;
+  readonly everyService?: boolean;
+};
+
 type Results = readonly (Finding | Note)[];
 /** `run` returns undefined if the check does not apply. */
 type Check = {
@@ -77,14 +83,13 @@ const COMPOSE: Check = { name: "containers", run: checkComposeServices };
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
  * credentials, or else with the operator's. The `probe` profile, which allows only the space's checks, is enough.
- * With `out`, it also signs in as the user, to check their agents and personas, and checks the services that a restore
- * does not need.
+ * With `out`, it also signs in as the user, to check their agents and personas. `everyService` adds the services that a
+ * restore does not need.
  */
 export async function diagnose(
   target: Target,
   local: boolean,
-  credentials?: Credentials,
-  out?: Output,
+  { credentials, out, everyService = false }: DiagnoseOptions = {},
 ): Promise<Diagnosis> {
   const isOpen = target.auth === "open";
   const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
@@ -106,8 +111,8 @@ export async function diagnose(
   const checksProcesses = local && deployment === "local";
   const checks = [
     ...(checksProcesses ? [BINARY, PROCESSES] : []),
-    ...(out !== undefined && deployment === "compose" ? [COMPOSE] : []),
-    ...(out !== undefined && !checksProcesses && !isLaunched(target) ? [delivery] : []),
+    ...(everyService && deployment === "compose" ? [COMPOSE] : []),
+    ...(everyService && !checksProcesses && !isLaunched(target) ? [delivery] : []),
     ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
     ...(isUserSpace(target) ? [signIn] : []),
     ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS] : []),

@@ -11,21 +11,31 @@ import type { Note } from "./server-findings.ts";
 
 const warning = (message: string, next: string): Finding => ({ check: "agents", level: "warning", message, next });
 
+type Client = Pick<CommandClient, "endpoints">;
+
+async function ask({ endpoints }: Client, command: string): Promise<unknown> {
+  addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
+  return (await endpoints.call(EndpointName.Manager, command, {})).data;
+}
+
 /** `checkOwn` describes the user's own agents, which are then left out of the counts. */
 export async function managerFindings(
-  { endpoints }: Pick<CommandClient, "endpoints">,
+  client: Client,
   checkOwn?: () => Promise<OwnAgents>,
 ): Promise<(Finding | Note)[]> {
-  addBuiltinEndpoint(EndpointName.Manager, REMOTE_CLUSTER);
-  const ask = async (command: string): Promise<unknown> =>
-    (await endpoints.call(EndpointName.Manager, command, {})).data;
-  const [status, remotes] = await Promise.all([ask("status"), ask("remote-list")]);
+  const [status, remotes] = await Promise.all([ask(client, "status"), remoteManagerFindings(client)]);
   const own = await checkOwn?.();
-  return [
-    ...fleetFindings(StatusAnswer.parse(status), own),
-    ...(own?.findings ?? []),
-    ...RemoteListAnswer.parse(remotes).managers.flatMap(remoteFindings),
-  ];
+  return [...fleetFindings(StatusAnswer.parse(status), own), ...(own?.findings ?? []), ...remotes];
+}
+
+/** The part of `managerFindings` that needs the capability `spawn`. */
+export async function agentFindings(client: Client): Promise<(Finding | Note)[]> {
+  return fleetFindings(StatusAnswer.parse(await ask(client, "status")));
+}
+
+/** The part of `managerFindings` that needs the capability `supervise`. */
+export async function remoteManagerFindings(client: Client): Promise<(Finding | Note)[]> {
+  return RemoteListAnswer.parse(await ask(client, "remote-list")).managers.flatMap(remoteFindings);
 }
 
 function remoteFindings({ instanceId, name, owner, family, status }: RemoteManager): (Finding | Note)[] {

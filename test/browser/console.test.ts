@@ -220,6 +220,28 @@ test("health shows daemons, findings, backlogs and role queues", async () => {
   await expectAccessible();
 });
 
+test("a user's health view shows a check that fails, and leaves out one that is not permitted", async () => {
+  await space.plane.json("actor", "grant", "spawner", "--capability", "spawn");
+  const { page: spawner, command } = await space.signInAs("spawner");
+  await spawner.goto("/health");
+  await expectText(spawner, ".finding", "1 persona file with errors");
+  const [launcher, manager] = [space.plane.pid("launcher"), space.plane.pid("manager")];
+  expect(launcher).toBeGreaterThan(0);
+  // The launcher would restart the manager before the page noticed.
+  process.kill(launcher, "SIGSTOP");
+  try {
+    sigkill(manager);
+    await spawner.reload();
+    await expectText(spawner, ".finding", "agents could not be checked");
+    expect(await spawner.locator(".finding").count()).toBe(1);
+  } finally {
+    process.kill(launcher, "SIGCONT");
+  }
+  await expect.poll(() => space.agents.list(), { timeout: 80_000 }).toMatchObject({ unreachable: [] });
+  await spawner.close();
+  command.process.kill("SIGINT");
+});
+
 describe("access", () => {
   test("a link works once", async () => {
     await using second = await space.visit(space.link);

@@ -1,16 +1,34 @@
 /** The console's procedures that report the user's identity, and the health of the connection and the space. */
 import { z } from "zod";
 import type { OperatorReport } from "../../../cli/console/messages.ts";
-import { managerFindings } from "../../../cli/doctor/manager-findings.ts";
+import { agentFindings, remoteManagerFindings } from "../../../cli/doctor/manager-findings.ts";
 import { workflowFindings } from "../../../cli/doctor/workflows.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { ErrorCode, type Session } from "../../../shared/client/index.ts";
 import { isLive } from "../../../shared/client/rpc/registry.ts";
 import { protocolFindings } from "../../../shared/protocol/endpoint/protocol-findings.ts";
+import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { AuthMode } from "../../../shared/protocol/chat/space-settings.ts";
+import { DAEMONS, type DaemonName } from "../../../shared/trust/daemons.ts";
+import { deploysDaemon } from "../../../shared/trust/deployment.ts";
 import { procedure } from "./procedure.ts";
 
 const PROBE_MS = 3000;
 const MAX_ENDPOINTS = 50;
+
+type Findings = OperatorReport["findings"];
+type OwnCheck = {
+  readonly check: string;
+  readonly daemon: DaemonName;
+  readonly run: (session: Session) => Promise<Readonly<Findings>>;
+};
+
+/** Each needs a different capability. */
+const OWN_CHECKS: readonly OwnCheck[] = [
+  { check: "workflows", daemon: "workflow", run: workflowFindings },
+  { check: "agents", daemon: "manager", run: agentFindings },
+  { check: "remote managers", daemon: "manager", run: remoteManagerFindings },
+];
 
 export const HEALTH = {
   me: procedure(z.object({}), async ({ session: { me }, isConnected, auth }) => ({
@@ -33,9 +51,9 @@ export const HEALTH = {
       }),
     );
   }),
-  doctor: procedure(z.object({}), async ({ session, operatorReport }) => ({
+  doctor: procedure(z.object({}), async ({ session, auth, operatorReport }) => ({
     isOperator: operatorReport !== undefined,
-    report: await (operatorReport?.() ?? ownReport(session)),
+    report: await (operatorReport?.() ?? ownReport(session, auth)),
   })),
 };
 
@@ -51,18 +69,27 @@ function probe({ endpoints }: Session, name: string): Promise<string> {
 }
 
 /** The part of the operator's report that a user's own permissions allow. */
-async function ownReport(session: Session): Promise<OperatorReport> {
-  const [registered, runs, agents] = await Promise.all([
-    session.endpoints.endpoints(),
-    // The user may lack `run` or `spawn`, and `daemons` already shows a daemon that is down.
-    workflowFindings(session).catch((thrown: unknown) => {
-      if (isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.PermissionDenied)) return [];
-      throw thrown;
-    }),
-    managerFindings(session).catch(() => []),
-  ]);
+async function ownReport(session: Session, auth: AuthMode): Promise<OperatorReport> {
+  const registered = await session.endpoints.endpoints();
+  // A daemon that the deployment runs but that has never registered has failed to start.
+  const isUsed = (daemon: DaemonName): boolean =>
+    DAEMONS[daemon].modes.includes(auth) &&
+    (deploysDaemon(daemon) || registered.some(({ endpoint }) => endpoint === daemon));
+  const found = await Promise.all(
+    OWN_CHECKS.filter(({ daemon }) => isUsed(daemon)).map(({ check, run }) =>
+      run(session).catch((thrown: unknown) => failureFindings(check, thrown)),
+    ),
+  );
   // Counts of the messages waiting for this user, by part of the inbox (`tier`). An open space has no such counts.
   const members = session.me.mode === "open" ? [] : [(await session.proof.pending()).member];
   const queues = members.flatMap(({ tiers }) => tiers.filter(({ tier }) => tier === "role"));
-  return { findings: [...protocolFindings(registered), ...runs, ...agents], members, queues };
+  return { findings: [...protocolFindings(registered), ...found.flat()], members, queues };
+}
+
+/** The page already says that it is limited to the user's permissions, so a denied check is left out. */
+function failureFindings(check: string, thrown: unknown): Findings {
+  const { code, message } = toCotalError(thrown);
+  if (code === ErrorCode.PermissionDenied) return [];
+  const next = "if this persists, ask the space's operator to run cotal doctor";
+  return [{ check, level: "error", message: `${check} could not be checked: ${message}`, next }];
 }
