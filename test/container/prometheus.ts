@@ -22,6 +22,7 @@ export function scrapeOften(copy: Checkout): void {
 export function alertSooner(copy: Checkout, delay = "20s"): void {
   replaceIn(copy, "rules.yml", / for: 15s$/gm, " for: 0s");
   replaceIn(copy, "rules.yml", / for: (?:30s|45s|1m|2m)$/gm, ` for: ${delay}`);
+  replaceIn(copy, "alertmanager/routes.yml", /(?<= group_(?:wait|interval): )\d+s/g, "3s");
 }
 
 export async function prometheusApi<T>(base: string, path: string): Promise<T> {

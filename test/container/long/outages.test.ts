@@ -1,12 +1,19 @@
-/** Adds a second space, kills each long-running service in turn, and checks the alerts and `doctor`'s findings. */
+/**
+ * Adds a second space, kills each long-running service in turn, and checks the alerts and `doctor`'s findings.
+ *
+ * It prints the time from each kill to the receiver. The delays of alerts are shortened unless COTAL_TEST_ALERT_DELAYS
+ * is `real`.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { operatorReport } from "../../../cli/commands/console.ts";
+import { resolveTarget } from "../../../cli/connection/target.ts";
 import { alertmanagerImage } from "../../../scripts/test/docker.ts";
 import { cli, stopAllProcesses, textsOf } from "../../support/cli.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";
 import { blockWith, checkout, documentedCommand } from "../../support/documented.ts";
-import { alertSooner, alerts, query, scrapeOften } from "../prometheus.ts";
+import { type Series, alertSooner, prometheusApi, query, scrapeOften } from "../prometheus.ts";
 import { agentsOf } from "../../support/agents.ts";
 import { runsOf } from "../../../shared/client/runs/index.ts";
 import { doctor, expectReviewCompletes } from "../../support/compose-team.ts";
@@ -14,7 +21,8 @@ import { doctor, expectReviewCompletes } from "../../support/compose-team.ts";
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
 const FILES = documentedCommand("operations/monitoring.md", "docker-compose.yml:deploy/alerts.yml");
-const POLL = { timeout: 90_000, interval: 1000 };
+const POLL = { timeout: 150_000, interval: 1000 };
+const HAS_REAL_DELAYS = process.env["COTAL_TEST_ALERT_DELAYS"] === "real";
 
 const copy = checkout();
 let project: Compose;
@@ -28,8 +36,10 @@ beforeAll(async () => {
     `COTAL_ALERTMANAGER_IMAGE=${alertmanagerImage(copy.root)}`,
   ];
   writeFileSync(join(copy.root, ".env"), settings.join("\n"));
-  scrapeOften(copy);
-  alertSooner(copy, "6s");
+  if (!HAS_REAL_DELAYS) {
+    scrapeOften(copy);
+    alertSooner(copy, "6s");
+  }
   project = await composeProject({ root: copy.root });
   await project.compose("build");
   await project.compose("up", "-d", "--scale", "delivery=2");
@@ -46,11 +56,22 @@ afterAll(async () => {
   copy.remove();
 });
 
-/** Returns a function that lists the alerts which have reached the receiver since this call. */
-async function newAlerts(): Promise<() => Promise<string[]>> {
-  const read = async () => (await project.compose("logs", "--no-log-prefix", "receiver")).split("\n").slice(0, -1);
-  const { length } = await read();
-  return async () => (await read()).slice(length).flatMap((line) => /firing (.*)/.exec(line)?.[1] ?? []);
+/** Kills containers. `received` and `resolved` list the alerts that have reached the receiver since then. */
+async function kill(ids: string) {
+  const killedAt = Date.now();
+  await project.shell(`docker kill ${ids}`);
+  const arrivals = async (status: string) =>
+    [...(await project.compose("logs", "receiver")).matchAll(new RegExp(`(\\d+) ${status} (.*)`, "g"))]
+      .map(([, time, alert]) => ({ alert, seconds: (Number(time) - killedAt) / 1000 }))
+      .filter(({ seconds }) => seconds > 0);
+  const received = async () => (await arrivals("firing")).map(({ alert }) => alert);
+  const resolved = async () => (await arrivals("resolved")).map(({ alert }) => alert);
+  const expectAlert = async (wanted: string) => {
+    await expect.poll(received, POLL).toContain(wanted);
+    const seconds = (await arrivals("firing")).find(({ alert }) => alert === wanted)?.seconds.toFixed(0);
+    process.stdout.write(`${wanted}: ${seconds} s after the kill, with ${HAS_REAL_DELAYS ? "real" : "short"} delays\n`);
+  };
+  return { received, resolved, expectAlert };
 }
 
 async function findings(): Promise<string[]> {
@@ -58,6 +79,12 @@ async function findings(): Promise<string[]> {
   const items = (await cli(["doctor", "--space", "lab", "--json"], { env })).items();
   expect(items.at(-1)).toMatchObject({ kind: "doctor" });
   return items.flatMap(({ kind, message, next }) => (kind === "finding" ? `${String(message)}: ${String(next)}` : []));
+}
+
+/** Not from the `ALERTS` series, whose last values before a kill of Prometheus remain visible for a while. */
+async function criticalAlerts() {
+  const { alerts } = await prometheusApi<{ alerts: { labels: Series["metric"] }[] }>(project.prometheus, "alerts");
+  return alerts.map(({ labels }) => labels).filter(({ severity }) => severity === "critical");
 }
 
 const idsOf = async (service: string): Promise<string> => (await project.of(service)).map(({ Id }) => Id).join(" ");
@@ -96,10 +123,9 @@ test("the broker's use of disk and memory is measured", async () => {
 });
 
 test("the loss of one of two instances is reported", async () => {
-  const received = await newAlerts();
   const [one] = await project.of("delivery");
-  await project.shell(`docker kill ${one?.Id}`);
-  await expect.poll(received, POLL).toContain("CotalInstanceLost delivery lab");
+  const { received, expectAlert } = await kill(one?.Id ?? "");
+  await expectAlert("CotalInstanceLost delivery lab");
   expect(await received()).not.toContain("CotalDaemonMissing delivery lab");
   await project.shell(`docker start ${one?.Id}`);
 });
@@ -118,18 +144,28 @@ test.for([
   ["prometheus", "CotalServiceDown prometheus", "prometheus does not answer"],
   ["alertmanager", undefined, "alertmanager does not answer"],
 ])("killing %s is reported", async ([service = "", alert, finding]) => {
-  const [received, ids] = [await newAlerts(), await idsOf(service)];
-  await project.shell(`docker kill ${ids}`);
+  const ids = await idsOf(service);
+  const { resolved, expectAlert } = await kill(ids);
   try {
     const wanted = new RegExp(`^${finding}.*docker compose logs ${service};`);
     let found: string[] = [];
     await expect.poll(async () => (found = await findings()), POLL).toContainEqual(expect.stringMatching(wanted));
     const blamesAnother = (text: string) => text.includes("compose logs") && !text.includes(`logs ${service};`);
     expect.soft(found.filter(blamesAnother)).toEqual([]);
-    await expect.poll(received, POLL).toEqual(expect.arrayContaining(alert === undefined ? [] : [alert]));
+    if (alert !== undefined) await expectAlert(alert);
   } finally {
     await project.shell(`docker start ${ids}`);
   }
+  await expect.poll(findings, POLL).toEqual([]);
+  await expect.poll(resolved, POLL).toEqual(expect.arrayContaining(alert ? [alert] : []));
+});
+
+test("the operator's health view in the console also covers the containers", async () => {
+  const ids = await idsOf("console");
+  await project.shell(`docker kill ${ids}`);
+  const report = await operatorReport(resolveTarget({ state: project.state, server: project.server }));
+  await project.shell(`docker start ${ids}`);
+  expect(report.findings).toContainEqual(expect.objectContaining({ message: "console does not answer" }));
   await expect.poll(findings, POLL).toEqual([]);
 });
 
@@ -143,17 +179,30 @@ test("doctor's container starts without auth-edge", async () => {
 });
 
 test("killing the broker sends one alert, and doctor's advice restores it", async () => {
-  await expect.poll(() => alerts(project, 'ALERTS{severity="critical"}'), POLL).toEqual([]);
-  const received = await newAlerts();
-  await project.shell(`docker kill ${await idsOf("broker")}`);
+  await expect.poll(criticalAlerts, POLL).toEqual([]);
+  const { received, expectAlert } = await kill(await idsOf("broker"));
   expect(await findings()).toContainEqual(
     expect.stringMatching(/^cannot connect.*logs broker;.*docker compose start$/),
   );
-  await expect.poll(received, POLL).toContain("CotalBrokerDown");
+  await expectAlert("CotalBrokerDown");
   const inhibited = "docker compose exec -T alertmanager wget -qO- 'http://127.0.0.1:9093/api/v2/alerts?active=false'";
   await expect.poll(() => project.shell(inhibited), POLL).toContain("CotalCheckFailing");
   expect(await received()).toEqual(["CotalBrokerDown"]);
   await project.compose("start");
   await expect.poll(findings, POLL).toEqual([]);
   expect(await project.of("delivery")).toHaveLength(2);
+});
+
+test("a static space has alerts only for the daemons that it needs", async () => {
+  // A restore is the documented way to get one.
+  const trust = "docker compose run --rm -T --no-deps spaces node services/trust";
+  await project.shell(`${trust}/initialise.ts folders fixed
+    ${trust}/main.ts space --state /state --server nats://broker:4222 --space fixed --auth static
+    deploy/add-space fixed`);
+  const ids = await idsOf("serving");
+  await (await kill(ids)).expectAlert("CotalDaemonMissing serving fixed");
+  const missing = async () => (await criticalAlerts()).filter(({ space }) => space === "fixed").map(({ job }) => job);
+  await expect.poll(missing, POLL).toEqual(["serving"]);
+  await project.shell(`docker start ${ids}`);
+  await expect.poll(missing, POLL).toEqual([]);
 });

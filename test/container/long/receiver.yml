@@ -1,4 +1,4 @@
-# Receives Alertmanager's webhook, and logs one line for each alert.
+# Receives Alertmanager's webhook, and logs one line for each alert, starting with the time in milliseconds.
 services:
   receiver:
     image: ${COTAL_IMAGE}
@@ -11,6 +11,6 @@ services:
       - |
         require("node:http").createServer(async (request, response) => {
           for (const { status, labels } of (await require("node:stream/consumers").json(request)).alerts)
-            console.log([status, labels.alertname, labels.job, labels.space, labels.server].filter(Boolean).join(" "));
+            console.log(Date.now(), [status, labels.alertname, labels.job, labels.space, labels.server].filter(Boolean).join(" "));
           response.end();
         }).listen(8080);
