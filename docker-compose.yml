@@ -318,6 +318,9 @@ services:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
       - --storage.tsdb.retention.time=15d
+      # After a restart, Prometheus shows the last values of instances that have gone for this long, by default 5m.
+      # They would delay the alerts about a missing daemon or broker. It must exceed two scrape intervals.
+      - --query.lookback-delta=35s
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]

@@ -29,10 +29,11 @@ tests:
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
       - { series: 'up{job="workflow", instance="a"}', values: "1x12" }
       - { series: 'up{job="manager", instance="a"}', values: "1x12" }
+      - { series: 'process_start_time_seconds{job="prometheus"}', values: "0x12" }
     alert_rule_test:
       - eval_time: 45s
         alertname: CotalDaemonMissing
-      - eval_time: 2m
+      - eval_time: 1m
         alertname: CotalDaemonMissing
         exp_alerts:
           - exp_labels: { severity: critical, job: auth-edge, space: "*" }
@@ -88,6 +89,52 @@ tests:
               summary: "No delivery instance is running for the space lab"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalDaemonMissing, not for the daemons that a static space does without
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_space_info{job="provisioner", space="lab", auth="static"}', values: "1x8 stale" }
+      - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x8 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x20" }
+      - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x20" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalDaemonMissing
+      - eval_time: 4m
+        alertname: CotalDaemonMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: provisioner, space: lab }
+            exp_annotations:
+              summary: "No provisioner instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalDaemonMissing, when users sign in and only the daemons of a static space are left
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_space_info{job="provisioner", space="lab", auth="user"}', values: "1x8" }
+      - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x8" }
+      - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x8" }
+      - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x8" }
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: CotalDaemonMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: auth-plane, space: lab }
+            exp_annotations:
+              summary: "No auth-plane instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: critical, job: auth-edge, space: lab }
+            exp_annotations:
+              summary: "No auth-edge instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: critical, job: manager, space: lab }
+            exp_annotations:
+              summary: "No manager instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: critical, job: workflow, space: lab }
+            exp_annotations:
+              summary: "No workflow instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalInstanceLost, until half an hour has passed
     interval: 15s
     input_series:
@@ -123,6 +170,20 @@ tests:
             exp_annotations:
               summary: "The broker is down: no daemon can connect to it"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: Failures that a broker outage causes, neither before CotalBrokerDown nor after it
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_check_state{job="delivery", check="connection:main.store"}', values: "1x4 0x6 1x80" }
+      # The last daemon is scraped one interval later.
+      - { series: 'cotal_manager_check_state{job="manager", check="connection:main.store"}', values: "1x5 0x6 1x80" }
+      - { series: 'cotal_delivery_fanout_events_total{space="main", group="0", state="failed"}', values: "0x4 9+9x7 72x80" }
+      - { series: 'cotal_delivery_connection_looks_total{space="main", result="partial"}', values: "0x4 9+9x7 72x80" }
+      - { series: 'cotal_delivery_loop_restarts_total{job="delivery", loop="space:main"}', values: "0x4 9+9x7 72x80" }
+    promql_expr_test:
+      - expr: group by (alertname) (max_over_time(ALERTS{alertstate="firing", alertname!="CotalDaemonMissing"}[20m]))
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CotalBrokerDown"}', value: 1 }]
 
   - name: CotalServiceDown
     interval: 15s

@@ -19,17 +19,23 @@ groups:
           summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
-        # Each daemon has a check for each of its spaces. A space that any daemon serves needs all of them.
+        # Each daemon has a check for each of its spaces. Every space needs the first three daemons, and one in which
+        # users sign in also needs the other four.
         expr: |
           group by (job, space) (label_replace(
             (
               label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "provisioner", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")
               or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "delivery", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "manager", "", "")
               or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "serving", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "workflow", "", "")
+              or (
+                label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "manager", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "workflow", "", "")
+              ) and on (check) (
+                label_replace(cotal_provisioner_space_info{auth="user"}, "check", "loop:space:$1", "space", "(.+)")
+                or {__name__=~"cotal_(auth|manager|workflow)_check_state", check=~"loop:space:.+"}
+              )
             ) unless on (job, check) {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"},
             "space", "$1", "check", "loop:space:(.+)"
           ))
@@ -39,7 +45,7 @@ groups:
           summary: "No {{ $labels.job }} instance is running for the space {{ $labels.space }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
-        # With no daemon left, the names of the spaces are unknown.
+        # With no daemon left, the names of the spaces are unknown. The last line allows time for a first start.
         expr: |
           (
             absent(up{job="provisioner"})
@@ -50,7 +56,8 @@ groups:
             or absent(up{job="serving"})
             or absent(up{job="workflow"})
           ) unless on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
-        for: 1m
+          unless on () time() - process_start_time_seconds{job="prometheus"} < 30
+        for: 30s
         labels: { severity: critical, space: "*" }
         annotations:
           summary: "No {{ $labels.job }} instance is running"
@@ -134,7 +141,7 @@ groups:
         expr: |
           sum by (space, group) (increase(cotal_delivery_fanout_events_total{state="gap"}[10m])) > 0
           or sum by (space, group) (
-            cotal_delivery_fanout_events_total{state="gap"} unless cotal_delivery_fanout_events_total{state="gap"} offset 10m
+            cotal_delivery_fanout_events_total{state="gap"} unless last_over_time(cotal_delivery_fanout_events_total{state="gap"}[5m] offset 10m)
           ) > 0
         labels: { severity: critical }
         annotations:
@@ -145,18 +152,23 @@ groups:
         expr: |
           sum by (space) (increase(cotal_delivery_fanout_events_total{state="rollback"}[10m])) > 0
           or sum by (space) (
-            cotal_delivery_fanout_events_total{state="rollback"} unless cotal_delivery_fanout_events_total{state="rollback"} offset 10m
+            cotal_delivery_fanout_events_total{state="rollback"} unless last_over_time(cotal_delivery_fanout_events_total{state="rollback"}[5m] offset 10m)
           ) > 0
           or sum by (space) (increase(cotal_provisioner_consumer_rewinds_total[10m])) > 0
           or sum by (space) (
-            cotal_provisioner_consumer_rewinds_total unless cotal_provisioner_consumer_rewinds_total offset 10m
+            cotal_provisioner_consumer_rewinds_total unless last_over_time(cotal_provisioner_consumer_rewinds_total[5m] offset 10m)
           ) > 0
         labels: { severity: critical }
         annotations:
           summary: "A stream of {{ $labels.space }} lost its newest messages"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalFanoutFails
-        expr: sum by (space, group) (increase(cotal_delivery_fanout_events_total{state="failed"}[10m])) > 5
+        # A broker outage also causes this. The delay lets CotalBrokerDown fire first, and the second line covers the
+        # time after the outage.
+        expr: |
+          sum by (space, group) (increase(cotal_delivery_fanout_events_total{state="failed"}[10m])) > 5
+          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Fan-out for group {{ $labels.group }} of {{ $labels.space }} keeps failing"
@@ -210,7 +222,11 @@ groups:
           summary: "A client in {{ $labels.space }} broke a flood limit: {{ $labels.reason }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalConnectionsUnseen
-        expr: sum by (space) (increase(cotal_delivery_connection_looks_total{result="partial"}[10m])) > 3
+        # The second line and the delay are explained at CotalFanoutFails.
+        expr: |
+          sum by (space) (increase(cotal_delivery_connection_looks_total{result="partial"}[10m])) > 3
+          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Cannot list all connections to {{ $labels.space }}, so revocations cannot complete"
@@ -288,7 +304,11 @@ groups:
           summary: "A pool item in {{ $labels.space }} has been unfinished for over an hour"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalLoopRestarts
-        expr: sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
+        # The second line and the delay are explained at CotalFanoutFails.
+        expr: |
+          sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
+          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[15m:15s]) == 0
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting"

@@ -14,6 +14,11 @@ void runService("provisioner", provisionerConfig, (context) => {
   const timers = timerTelemetry(context);
   const journal = journalTelemetry(context);
   const streamHealth = streamHealthMetric(context.metrics);
+  const spaceInfo = context.metrics.gauge({
+    name: `${context.metrics.prefix}space_info`,
+    help: "Always 1. `auth` is the space's auth mode, which determines the daemons that it needs.",
+    labels: ["space", "auth"],
+  });
   if (mode === "open") context.log.warn("The broker is open: clients are not authenticated and have full access");
   if (replicas === 2) {
     context.log.warn("COTAL_REPLICAS=2 is not supported, so new spaces get one replica", {
@@ -27,6 +32,7 @@ void runService("provisioner", provisionerConfig, (context) => {
       timers: timers(scope.space),
       journal: journal(scope.space),
       onStreamHealth: streamHealth(scope.space),
+      onAuthMode: (auth) => spaceInfo.set({ space: scope.space, auth }, 1),
       replicas: replicas === 3 ? 3 : 1,
       serveSeconds: limitLifetime(serveSeconds),
     });

@@ -14,6 +14,7 @@ import { daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.
 import { spaceNames } from "../../shared/protocol/base/names.ts";
 import { OPEN_OWNER, dotForm, principal } from "../../shared/protocol/base/principals.ts";
 import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
+import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
 import { createBuckets } from "../../shared/serve/token-buckets.ts";
 import { createIdentity } from "../../shared/service/identity.ts";
 import { joinOpenSpace, leaseInstance, summarise } from "../../shared/service/join.ts";
@@ -39,6 +40,8 @@ export type ProvisionerOptions = RecordWriterHooks & {
   /** Reports repairs of consumer positions after the broker lost messages. */
   readonly onRewind: RepairDeps["onRewind"];
   readonly onStreamHealth?: StreamHealthListener;
+  /** Called before the first connection, so also while the broker is down. */
+  readonly onAuthMode?: (auth: AuthMode) => void;
   readonly timers?: TimerHooks;
   readonly journal: JournalHooks;
   readonly replicas: 1 | 3;
@@ -55,6 +58,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const { replicas } = options;
   const keys = readKeys(scope.keysPattern, space);
   const { auth } = keys.file;
+  options.onAuthMode?.(auth);
   const identity = createIdentity(scope, keys);
   const { me, credential } = identity;
   // The instance ID and epoch are not known yet, and store permissions do not depend on them.
@@ -113,6 +117,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
 
 /** Like `openSpace`, for auth mode `open`: there are no credentials, and one connection does everything. */
 export async function openUnauthenticatedSpace(scope: SpaceScope, options: ProvisionerOptions): Promise<OpenedSpace> {
+  options.onAuthMode?.("open");
   const instance = await joinOpenSpace(scope);
   const { created, drift, base } = await setUp(instance.front, {
     space: scope.space,

@@ -14,6 +14,7 @@ import { redactText } from "./redact.ts";
 /** The allowed labels. Never add one for a principal, channel, ID or free text. */
 export const LABEL_NAMES = [
   "space",
+  "auth",
   "result",
   "code",
   "reason",

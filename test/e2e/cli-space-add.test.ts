@@ -41,4 +41,8 @@ test.each([
 
   expect(await adding.ended).toMatchObject({ code: 0 });
   for (const command of commands) expect(await plane.run(...command, "--space", space)).toMatchObject({ code: 0 });
+  // The alert about missing daemons depends on it.
+  const port = readPlane(plane.state)?.children.find(({ name }) => name === "provisioner")?.health;
+  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  expect(metrics).toContain(`cotal_provisioner_space_info{space="${space}",auth="${auth}"} 1`);
 });
