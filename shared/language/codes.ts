@@ -82,11 +82,16 @@ export const CODES = {
     "find out whether the agent did the work, and answer sooner next time",
   ],
   L4028: ["only `ask` may run inside `once`", "move this step out of `once`"],
+  L4029: ["a child run would exceed its owner's quota", "prune finished runs, or raise the quota with `cotal limits`"],
   L4101: ["calls or scopes are nested too deeply", "look for endless recursion, or use a loop"],
   L4102: ["the run exceeded a memory limit", "look for a value that grows without bound"],
   L4103: ["a child run failed or was cancelled", "look at that run with `cotal run show`, or catch the error"],
   L4104: ["a clean-up failed or did not finish", "check what it should have done, and do that by hand"],
   L4105: ["there are too many child runs, or too many levels of them", "give each child run more of the work"],
+  L4106: [
+    "posts may have been removed before a wait could return them",
+    "raise the limit with `cotal limits set chat`, or catch the error and wait again to get the remaining posts",
+  ],
 
   L5001: ["a step differs from the recorded step", "restore the step's arguments, or fork the run at this step"],
   L5003: ["the new program does not reach a recorded spawn", "keep the step, or override it"],

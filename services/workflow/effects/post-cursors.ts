@@ -14,7 +14,7 @@ import type { Store } from "../store/store.ts";
 import type { EffectContext } from "./effect.ts";
 
 /** `queue` identifies the event of a wait with `since: "start"`. */
-type WaitRecord = { readonly after: number; readonly queue?: string; readonly matched?: number };
+type WaitRecord = Omit<Cursor, "skip"> & { readonly queue?: string; readonly matched?: number };
 type Wait = WaitRecord & { readonly step: JournalEntry };
 
 const inherited = new WeakMap<RunRow, PostsRow>();
@@ -50,9 +50,13 @@ export function areConcurrent(scope: string, other: string): boolean {
   return index > 0 && left[index]?.startsWith("b:") === true && !left[index - 1]?.startsWith("waitUntil");
 }
 
+/** The last sequence that a wait's error reports as possibly lost. */
+const lostThrough = ({ error }: JournalEntry): number =>
+  error?.code === "L4106" && isObject(error.detail) ? Number(error.detail["through"]) : 0;
+
 /**
- * Returns the waits whose post the program has received. A wait in a branch that lost a race is not among them, unless
- * that branch went on to another step.
+ * Returns the waits whose post, or report of lost posts, the program has received. A wait in a branch that lost a race
+ * is not among them, unless that branch went on to another step.
  */
 function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[] {
   const losers = new Set(steps.flatMap((step) => step.cancel?.losers.map((key) => `${keyOf(step)}/b:${key}`) ?? []));
@@ -64,7 +68,7 @@ function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[
       next.seq > seq && isWithin(next.scope, loser) && !areConcurrent(scope, next.scope) && !isCleanUp(next);
     return !steps.some(follows);
   };
-  return waits.filter(({ matched, step }) => matched !== undefined && !isDiscarded(step));
+  return waits.filter(({ matched, step }) => (matched !== undefined || lostThrough(step) > 0) && !isDiscarded(step));
 }
 
 const isCleanUp = ({ kind, scope }: JournalEntry): boolean => kind === "defer" || scope.includes("/defer:");
@@ -89,14 +93,34 @@ export async function queueCursor(run: EffectContext, queue: string): Promise<Cu
     after: run.row.postsAfter ?? (await positionAt(run, run.spec.pins.startedAt)),
     skip: [],
   };
-  const taken = new Set(matchesOf(received(steps, waits)));
+  const delivered = received(steps, waits);
+  const taken = new Set(matchesOf(delivered));
   const after = Math.min(
     Math.max(base.after, ...taken),
     // A post that a losing branch matched is returned again, and one that a pending wait has found may be.
     ...matchesOf(waits).flatMap((seq) => (taken.has(seq) ? [] : seq - 1)),
     ...waits.flatMap((wait) => (wait.step.state === "pending" ? wait.after : [])),
   );
-  return { after, skip: [...base.skip, ...taken].filter((seq) => seq > after) };
+  // A wait that ended without a post has seen all posts until then. Each wait records what the earlier ones had seen.
+  const latest = waits.at(-1);
+  const empty = waits.findLast(
+    ({ matched, step }) =>
+      matched === undefined && step.error === undefined && (step.endedAt ?? -1) >= (latest?.step.startedAt ?? 0),
+  );
+  const checked = Math.max(
+    latest?.checked ?? base.checked ?? base.after,
+    empty ? await positionAt(run, empty.step.endedAt ?? 0) : 0,
+    ...delivered.map(({ matched, step }) => matched ?? lostThrough(step)),
+  );
+  return { after, skip: [...base.skip, ...taken].filter((seq) => seq > after), checked };
+}
+
+/** The time of the latest post that a wait for this event has returned, or at which one ended without a post. */
+export function lastSeenAt({ entries, spec }: EffectContext, queue: string): number {
+  const times = waitsOf(stepsOf(entries))
+    .filter((wait) => wait.queue === queue)
+    .map(({ step: { result, endedAt = 0 } }) => (isObject(result) ? Number(result["at"]) : endedAt));
+  return times.length > 0 ? Math.max(...times) : spec.pins.startedAt;
 }
 
 /** Where an ordinary wait in the branch `scope` begins, or at `limit` if that is earlier. */

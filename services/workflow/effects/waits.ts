@@ -5,7 +5,7 @@
  * the journal and on stored messages. It is therefore the same whenever, and on whichever host, the run is loaded.
  */
 import { z } from "zod";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
+import { type StoredEntry, leaderLast } from "../../../shared/broker/storage/leader.ts";
 import type { EffectRequest } from "../../../shared/language/types.ts";
 import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
 import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
@@ -20,12 +20,15 @@ import { type ChannelAccess, checkAdmission } from "../driver/admission.ts";
 import { chainOf } from "../store/chains.ts";
 import { nextMatch, textOf } from "../store/watcher.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
+import { ignoreRejection } from "./failures.ts";
+import { type Loss, findLoss } from "./lost-posts.ts";
 import {
   areConcurrent,
   branchCursor,
   inheritedPosts,
   isTaken,
   lastPost,
+  lastSeenAt,
   parentOf,
   queueCursor,
 } from "./post-cursors.ts";
@@ -36,18 +39,22 @@ const MAX_TEXT_CHARACTERS = 32_768;
 
 /**
  * Recorded as the `external` of a wait, turn or ask. `after` is the chat stream's sequence after which posts count.
- * `agent` is the agent that was prompted, or whose reply is awaited. For `skip` and `queue`, see `post-cursors.ts`.
+ * `agent` is the agent that was prompted, or whose reply is awaited. For `skip`, `queue` and `checked`, see
+ * `post-cursors.ts`. `loss` is set if posts may have been removed before the wait began.
  */
 const Position = z.object({
   after: z.int(),
   agent: z.string().optional(),
   skip: z.array(z.int()).optional(),
   queue: z.string().optional(),
+  checked: z.int().optional(),
+  loss: z.object({ through: z.int(), reason: z.string() }).optional(),
 });
 
 /** The awaited event and its time or, if it has not happened, when to check again. */
 type Observation =
   | { readonly result: { readonly at: number; readonly [field: string]: unknown }; readonly matched?: number }
+  | { readonly loss: Loss }
   | Wake;
 
 /** By loaded run, the request id of the wait that has found a post but may not be in the journal yet. */
@@ -59,12 +66,17 @@ const checkSleep = async ({ host }: EffectContext, { dueAt = 0 }: EffectRequest<
 export const sleep: Effect<"sleep"> = { advance: checkSleep, peek: checkSleep };
 
 export const wait: Effect<"wait"> = {
-  prepare: async (run, { key, input: { event, since } }) => {
+  prepare: async (run, request) => {
+    const { key, input } = request;
+    const { event, since } = input;
     if (event.event === "idle" || event.event === "down") return { after: await chatPosition(run) };
     await (await run.journal()).flush();
     if (since !== undefined) {
       const queue = canonicalDigest(event).slice(-16);
-      return { queue, ...(await queueCursor(run, queue)) };
+      const { after, skip, checked = after } = await queueCursor(run, queue);
+      // A refusal fails the step when it is performed.
+      const loss = await lossOf(run, request, checked, lastSeenAt(run, queue)).catch(ignoreRejection);
+      return { queue, after, skip, checked, ...(loss && { loss }) };
     }
     const agent = "agent" in event ? { agent: event.agent } : undefined;
     // An agent usually replies during its turn, so the first wait after a turn counts from that turn's start.
@@ -86,6 +98,11 @@ async function checkWait(run: EffectContext, request: EffectRequest<"wait">): Pr
   // Read the clock first: a message stored before this time is certain to be found.
   const now = run.host.now();
   const seen = await observe(run, request, now);
+  if ("loss" in seen) {
+    const { through, reason } = seen.loss;
+    const message = `posts that the run has not seen may be gone, because ${reason}`;
+    return { status: "failed", error: { code: "L4106", kind: "runtime", message, detail: { through } } };
+  }
   if ("result" in seen && seen.result.at <= dueAt) {
     const { result, matched } = seen;
     const external = matched !== undefined && { external: { ...(request.external as object), matched } };
@@ -97,25 +114,51 @@ async function checkWait(run: EffectContext, request: EffectRequest<"wait">): Pr
 
 async function observe(run: EffectContext, request: EffectRequest<"wait">, now: number): Promise<Observation> {
   const { event } = request.input;
-  const { space, identity } = run.admission;
   const access = await checkAdmission(run.host.store, run.admission);
-  // An empty `post` selects every valid channel post.
-  const posts = { stream: spaceNames(space).chat, after: Position.parse(request.external).after, post: {} };
-  if ("agent" in event) {
-    if (event.event === "down") return observeDown(run, event.agent);
-    const filter = spaceSubjects(space).chatGrant({ owner: identity.owner, actor: event.agent }, ">");
-    return observePost(run, request, { ...posts, filter }, access);
+  if (event.event === "down") return observeDown(run, event.agent);
+  const { after, checked, loss } = Position.parse(request.external);
+  const watch = watchFor(run, request, after, access);
+  if (event.event === "idle") {
+    const at = await firstSilence(run, watch, request.startedAt, event.duration);
+    return at <= now ? { result: { channel: concreteChannel(event.channel), at } } : { at };
   }
+  if (loss !== undefined) return { loss };
+  const seen = await observePost(run, request, watch, access);
+  if (checked === undefined || !("result" in seen) || (seen.matched ?? 0) <= checked + 1) return seen;
+  // Posts that lack the text may have come and gone while the wait was watching, which is no loss.
+  if (watch.post?.contains !== undefined && seen.result.at > request.startedAt) return seen;
+  const later = await lossOf(run, request, checked);
+  return later === undefined ? seen : { loss: later };
+}
+
+function watchFor(run: EffectContext, request: EffectRequest<"wait">, after: number, access: ChannelAccess): Watch {
+  const { event } = request.input;
+  const { space, identity } = run.admission;
+  // An empty `post` selects every valid channel post.
+  const posts = { stream: spaceNames(space).chat, after, post: {} };
+  if ("agent" in event)
+    return { ...posts, filter: spaceSubjects(space).chatGrant({ owner: identity.owner, actor: event.agent }, ">") };
   const channel = concreteChannel(event.channel);
   if (!access.mayRead(channel)) throw channelDenied("read", channel);
   const watch: Watch = { ...posts, filter: spaceSubjects(space).chatRead(channel) };
-  if (event.event === "idle") {
-    const at = await firstSilence(run, watch, request.startedAt, event.duration);
-    return at <= now ? { result: { channel, at } } : { at };
-  }
+  if (event.event === "idle") return watch;
   // Anyone can choose a display name, so a bare name means an actor of the run's own owner.
   const from = event.from === undefined || event.from.includes(".") ? event.from : `${identity.owner}.${event.from}`;
-  return observePost(run, request, { ...watch, post: { from, contains: event.matches } }, access);
+  return { ...watch, post: { from, contains: event.matches } };
+}
+
+/** Whether posts after the sequence `checked` may be gone, from a sender whose posts the wait can return. */
+async function lossOf(run: EffectContext, request: EffectRequest<"wait">, checked: number, seenAt?: number) {
+  const access = await checkAdmission(run.host.store, run.admission);
+  const watch = watchFor(run, request, checked, access);
+  const counts = async ({ subject, data }: StoredEntry): Promise<boolean> => {
+    const read = readDelivery(subject, data);
+    if (!read.ok) return true;
+    const { from, target, message } = read.delivery;
+    if (from !== (watch.post?.from ?? from) || !access.mayRead(target)) return false;
+    return !(await isOwnPost(run, request, read.delivery.subject.actor, message));
+  };
+  return findLoss(run.host.store, watch, counts, seenAt);
 }
 
 async function observePost(

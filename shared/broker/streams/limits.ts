@@ -31,7 +31,7 @@ export async function historyLimits(nc: NatsConnection, stream: string): Promise
   return limitsOf((await streamState(nc, stream)).config);
 }
 
-function limitsOf(config: Json): HistoryLimits {
+export function limitsOf(config: Json): HistoryLimits {
   const age = numberIn(config, "max_age");
   const count = numberIn(config, "max_msgs_per_subject");
   return {

@@ -120,7 +120,12 @@ export function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunEr
 }
 
 /** A position in the chat stream, and the later posts that waits have already returned. */
-const Cursor = z.object({ after: count, skip: z.array(count) });
+const Cursor = z.object({
+  after: count,
+  skip: z.array(count),
+  /** With `since: "start"`: the posts up to this sequence have been seen, or reported as lost. */
+  checked: count.exactOptional(),
+});
 export type Cursor = z.infer<typeof Cursor>;
 
 /** What a run's waits take over from the run that it continues or forks. */
