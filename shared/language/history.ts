@@ -29,13 +29,27 @@ const KEPT_ORPHANS = new Set(["turn", "call", "post", "despawn", "exec", "diff",
 /** Lists the recorded steps. The journal holds only hashes of their inputs, so a replay recomputes them. */
 export async function describeSteps(program: Program, run: RunState): Promise<StepView[]> {
   const { reached } = await dryWalk(program, run, true);
-  return [...foldJournal(run.journal)].map(([key, entry]) => ({
+  return timelineOf(run.journal).map(({ key, entry }) => ({
     key,
     entry,
     ...(entry.line !== undefined && { line: entry.line }),
     ...reached.get(key),
   }));
 }
+
+/** Lists the recorded steps without their inputs. It leaves out the timer that the engine runs beside a clean-up. */
+export const timelineOf = (journal: readonly JournalEntry[]): StepView[] =>
+  [...foldJournal(journal)].flatMap(([key, entry]) =>
+    /\/defer:[^/]*\/b:timeout$/.test(entry.scope) ? [] : { key, entry },
+  );
+
+/** Says what went wrong with each clean-up of an ended run that did not succeed. `steps` has each step's last entry. */
+export const cleanUpFailures = (steps: readonly JournalEntry[]): string[] =>
+  steps
+    .filter(({ kind, status }) => kind === "defer" && status !== "ok")
+    .map(
+      ({ name, error, external }) => error?.message ?? `the clean-up ${name} did not ${external ? "finish" : "run"}`,
+    );
 
 /** Checks whether a run can continue with a new program. */
 export async function planMigration(

@@ -39,6 +39,15 @@ test("A.12 start follows a run until it is answered, and show and fork report it
   expect((await plane.json("run", "fork", runId, "last")).at(-1)).toMatchObject({ state: "completed", output: 7 });
 }, 90_000);
 
+test("start runs a program in the language that --language selects", async () => {
+  const file = program("language.js", "cotal.output(keys(await race({ x: () => 1 })));");
+  const outputOf = async (...options) => (await plane.json("run", "start", file, ...options)).at(-1).output;
+  expect(await outputOf()).toEqual(["winner", "index", "value"]);
+  expect(await outputOf("--language", "2")).toEqual(["index", "value"]);
+  const refused = await plane.run("run", "start", program("var.js", "var x;"), "--language", "2");
+  expect(refused).toMatchObject({ code: 1, out: expect.stringContaining("L1003") });
+}, 90_000);
+
 test("start and show say that an agent waits for an approval, or is paused", async () => {
   await plane.json("persona", "add", program("builder.md", "---\nagent: scripted\n---\n"));
   const source = `const agent = await spawn("builder");

@@ -77,6 +77,37 @@ test("F2.16 a step without an answer is L6001, and a misspelt entry is pointed o
   expect(() => parseScript({ review: { approved: true } })).toThrow(/review.*approved/);
 });
 
+test("simulate reports a failed clean-up of a run that completes", async () => {
+  const file = join(folder, "clean-up.js");
+  writeFileSync(
+    file,
+    'await parallel({ a: () => cotal.defer(() => assert(0), { name: "unlock" }) }).catch(log);\nlog(1);',
+  );
+  expect(await run("simulate", file)).toMatchObject({
+    code: 0,
+    out: matching(/L4104: the clean-up unlock.*Completed/s),
+  });
+  expect((await run("simulate", file, "--json")).items().at(-1)).toMatchObject({ error: { code: "L4104" } });
+});
+
+test.each([
+  ["{}", { approved: "no" }, "L6001"],
+  ['{ schema: { n: "number" } }', { n: 1, approved: "no" }, "L6001"],
+  ['{ schema: { n: "number" } }', { n: "1" }, "L6001"],
+  ['{ schema: { n: "number" } }', { approved: false }, undefined],
+  ['{ schema: { approved: "string" } }', { approved: "no" }, undefined],
+])("a simulated checkpoint with %s takes the answer %j only if a real one does", async (options, answer, code) => {
+  const program = compile(`try { cotal.output((await checkpoint("go", "Go?", ${options})).value); } catch {}`);
+  const { result } = await dryRun(program, { script: parseScript({ go: { result: answer } }) });
+  expect(result).toMatchObject(code ? { state: "failed", error: { code, line: 1 } } : { output: answer });
+});
+
+test("a child's scripted error reaches its parent as that of a real child does", async () => {
+  const program = compile('try { await cotal.child(1, { name: "sub" }); } catch (error) { cotal.output(error); }');
+  const { result } = await dryRun(program, { script: parseScript({ sub: { error: "broken" } }) });
+  expect(result.output).toMatchObject({ code: "L4103", kind: "failed", detail: { run: matching(/./), code: "L4000" } });
+});
+
 test("the release example rolls back after an objection", async () => {
   const script = `@${example("release.answers.json")}`;
   const { out } = await run("simulate", example("release.js"), "--input", '{"version":"1.4.0"}', "--script", script);

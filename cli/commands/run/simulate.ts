@@ -96,15 +96,15 @@ function printResult({ runId, result, steps, elapsed, unused }: Simulation, out:
       `No step used the scripted answers for: ${oneLine(unused.join(", "))}`,
     );
   }
+  const { error } = result;
+  if (error) printDiagnostic(error, out);
   if (result.state === "completed") {
     out.item(
-      { ...item, output: result.output },
+      { ...item, output: result.output, error },
       `Completed after ${summary}.`,
       `Output: ${oneLine(JSON.stringify(result.output))}`,
     );
     return;
   }
-  const error = "error" in result ? result.error : undefined;
-  if (error) printDiagnostic(error, out);
   out.item({ ...item, output: null, error }, `Failed after ${summary}.`);
 }

@@ -1,7 +1,7 @@
 /** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
 import { z } from "zod";
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { type StepView, describeSteps, foldJournal } from "../../../shared/language/index.ts";
+import { type StepView, describeSteps, timelineOf } from "../../../shared/language/index.ts";
 import { isObject } from "../../../shared/protocol/base/json.ts";
 import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
 import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
@@ -135,7 +135,7 @@ async function readSteps(
     };
   }
   const { entries, lastSeq } = await readJournal(host.store, row.runId, { after });
-  return { views: [...foldJournal(entries)].map(([key, entry]) => ({ key, entry })), position: lastSeq };
+  return { views: timelineOf(entries), position: lastSeq };
 }
 
 function stepOf({ key, entry, line = entry.line, input }: StepView, { cleanedUp }: RunRow): shape.RunStep {

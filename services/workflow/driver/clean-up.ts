@@ -2,7 +2,7 @@
 import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
 import { isCode } from "../../../shared/broker/errors.ts";
 import { dryWalk } from "../../../shared/language/execute.ts";
-import { type JournalEntry, foldJournal, keyOf } from "../../../shared/language/index.ts";
+import { type JournalEntry, cleanUpFailures, foldJournal, keyOf } from "../../../shared/language/index.ts";
 import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
 import { runRecordKey } from "../../../shared/protocol/run/records.ts";
 import type { RunEnd, RunRow } from "../../../shared/protocol/run/rows.ts";
@@ -59,11 +59,7 @@ async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boo
 
 /** Adds the journal's failed and unfinished clean-ups to those in the row. */
 export function failedCleanUpsOf(row: RunRow, entries: readonly JournalEntry[]): RunRow["failedCleanUps"] {
-  const own = cleanUpsOf(entries)
-    .filter(({ status }) => status !== "ok")
-    .map(({ name, error, external }) =>
-      runErrorOf(error ?? { code: "L4104", message: `the clean-up ${name} did not ${external ? "finish" : "run"}` }),
-    );
+  const own = cleanUpFailures(cleanUpsOf(entries)).map((message) => runErrorOf({ code: "L4104", message }));
   const messages = [...new Set([...(row.failedCleanUps ?? []), ...own.map(({ message }) => message)])];
   return messages.length === 0 ? undefined : messages.slice(-MAX_FAILED_CLEAN_UPS);
 }

@@ -13,6 +13,7 @@ const StepFailure = z.strictObject({
   code: z.string().default("L4000"),
   kind: z.string().default("handler-fault"),
   message: z.string(),
+  detail: z.custom<Json>().exactOptional(),
 });
 
 const Answer = z

@@ -13,6 +13,7 @@ import type {
   JournalEntry,
   JsonRecord,
   RunResult,
+  StepError,
 } from "../types.ts";
 import { type Answer, type Script, labelFor, placeholder } from "./script.ts";
 
@@ -105,10 +106,9 @@ export class Simulator implements Host {
     // An agent or a person cannot answer in no time.
     const isTooShort = dueAt === startedAt && request.kind !== "wait";
     if (endedAt > dueAt || isTooShort) return { ...timedOut(request, dueAt), endedAt: dueAt };
-    if (answer.error) return { status: "failed", error: answer.error, endedAt };
+    if (answer.error) return { status: "failed", error: errorOf(request, answer.error), endedAt };
     const { result = placeholder(request) ?? null } = answer;
-    const schema = request.kind === "checkpoint" ? enforcedSchema(request) : undefined;
-    const mismatch = schema && schemaMismatch(schema, result);
+    const mismatch = request.kind === "checkpoint" ? refusalOf(request, result) : undefined;
     if (mismatch)
       return { ...failure("L6001", `the scripted answer to ${request.name} is invalid: ${mismatch}`), endedAt };
     return { status: "ok", result: this.#resultOf(request, result, endedAt), endedAt };
@@ -172,6 +172,26 @@ export class Simulator implements Host {
     this.#agents.set(agent, { turns: permits?.turns ?? Infinity, until: at + (permits?.wallClock ?? Infinity) });
     return { agent, persona, ...(worktree && { worktree }), ...(role && { role }) };
   }
+}
+
+/** A child's own error reaches its parent as L4103. */
+function errorOf({ kind, requestId }: EffectRequest, error: StepError): StepError {
+  if (kind !== "child" || error.kind !== "handler-fault") return error;
+  return childFailure(`simulation-${requestId}`, error);
+}
+
+export const childFailure = (run: string, { code, message }: Pick<StepError, "code" | "message">): StepError => ({
+  ...failure("L4103", `the child run ${run} failed: ${message}`, "failed").error,
+  detail: { run, code },
+});
+
+/** Returns why a real checkpoint would refuse the answer, if it would. A denial fits every schema. */
+function refusalOf(request: EffectRequest<"checkpoint">, answer: Json): string | undefined {
+  const schema = enforcedSchema(request);
+  const { approved = true, note: _note, ...others } = isObject(answer) ? answer : {};
+  if (approved === false && Object.keys(others).length === 0) return undefined;
+  if (typeof approved !== "boolean" && schema?.["approved"] === undefined) return "approved must be true or false";
+  return schema && schemaMismatch(schema, answer);
 }
 
 /** Returns the fields of a placeholder, changed to agree with the fields that the script gives. */

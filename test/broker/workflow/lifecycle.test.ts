@@ -1,14 +1,15 @@
 /** Which posts a wait returns, child runs, continuing as a new run, and clean-ups, on a real space. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { pruneRuns } from "../../../services/workflow/commands/prune.ts";
 import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { compile, dryRun } from "../../../shared/language/index.ts";
 import { workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { matching } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import { type TestHost, crashAtEachAppend } from "../../support/workflow-host.ts";
-import { type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflow-space.ts";
+import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflow-space.ts";
 
 vi.setConfig({ testTimeout: 90_000 });
 
@@ -167,6 +168,106 @@ describe("a wait", () => {
     await sendAtGate(runId, "chain", ...TEN);
     expect(await outputOf(runId)).toEqual([...TEN, null]);
   });
+});
+
+describe("a wait with since, when a channel keeps three posts per sender,", () => {
+  const keep = (count: string) => space.plane.json("limits", "set", "chat", "--count", count);
+  beforeAll(() => keep("3"));
+  afterAll(() => keep("1000"));
+  const next = (event: string, options = ""): string =>
+    `(await wait(${event}, { name: "next", since: "start", ${options} }).then((post) => post?.text ?? null, (error) => error.code))`;
+  const FIVE = ["job 1", "job 2", "job 3", "job 4", "job 5"];
+
+  test.each([
+    ["behind", "{}", FIVE, ["L4106", "job 3", "job 4", "job 5"]],
+    ["matching", '{ matches: "job" }', FIVE, ["L4106", "job 3", "job 4", "job 5"]],
+    ["in-time", "{}", FIVE.slice(0, 3), ["job 1", "job 2", "job 3", null]],
+    ["other-sender", '{ from: "nobody" }', FIVE, [null, null, null, null]],
+  ])("reports a loss once, and only if there is one: %s", async (channel, filter, posts, expected) => {
+    const wait = next(`message("${channel}", ${filter})`, 'timeout: "1ms"');
+    const runId = await start(`${GATE} cotal.output(await map(range(4), async () => ${wait}));`, "crashing");
+    await sendAtGate(runId, channel, ...posts);
+    expect(await outputOf(runId)).toEqual(expected);
+  });
+
+  test("reports posts that were removed while it was pending", async () => {
+    const runId = await start(`cotal.output(${next('message("outage")')});`);
+    await space.untilState(runId, "waiting");
+    await host.table.update(runId, () => ({ wake: { at: Date.now() + 3_600_000 } }));
+    await send("outage", ...FIVE);
+    await host.table.update(runId, () => ({ wake: undefined }));
+    expect(await outputOf(runId)).toBe("L4106");
+  });
+
+  test("does not report the run's own posts, or others that it has already passed over", async () => {
+    const event = 'message("noisy", { matches: "stop" })';
+    const runId = await start(`if (cotal.input === null) {
+        await race({ hear: async () => ${next(event)}, gate: async () => { ${GATE} await sleep("5ms"); } });
+        cotal.continueAsNew(1);
+      }
+      for (const n of range(5)) { await cotal.post("noisy", "stop", { name: "own" }); }
+      cotal.output(${next(event, 'timeout: "1ms"')});`);
+    await space.untilPending(runId, "next");
+    await sendAtGate(runId, "noisy", ...FIVE);
+    expect(await outputOf(runId)).toBe(null);
+  });
+});
+
+test("the release example rolls back after an objection that was posted before its wait", async () => {
+  // The test's endpoint stands in for CI and the deployment, and answers with the text that it gets.
+  const example = readFileSync(join(import.meta.dirname, "../../../examples/workflows/release.js"), "utf8");
+  const source = `const call = async (endpoint, command, args, options) => {
+      await cotal.call("${ENDPOINT}", "echo", { text: command + " " + args.percent }, options);
+      return { state: "passed" };
+    };
+    ${example.replaceAll("cotal.call(", "call(")}`;
+  const { runId } = await space.runs.start({ source, input: { version: "1.4.0" } });
+  await space.untilPending(runId, "deploy");
+  await send("releases", "please rollback");
+  await space.runs.answer(runId);
+  expect(await outputOf(runId)).toEqual({ version: "1.4.0", outcome: "rolled back (person objected)" });
+  const traffic = space.calls.map(({ text }) => text).filter((text) => text.startsWith("set-traffic"));
+  expect(traffic).toEqual(["set-traffic 5", "set-traffic 0"]);
+});
+
+test.each([
+  'cotal.defer(() => assert(false, "stuck"), { name: "unlock" }); await sleep("1ms");',
+  'cotal.defer(() => assert(false, "stuck"), { name: "unlock" }); assert(false, "broken");',
+  'await parallel({ a: () => cotal.defer(() => assert(false, "stuck"), { name: "unlock" }) }).catch(() => cotal.output(1));',
+  'await cotal.child(1, { name: "sub", source: "log(1);\\n(" }).catch((error) => cotal.output({ ...error, detail: null }));',
+  `await cotal.child(1, { name: "sub", source: "assert(false);" }).catch(({ code, kind, message, detail }) =>
+    cotal.output([code, kind, message.replace(detail.run, "ID"), detail.code]));`,
+  'cotal.output(cotal.input ? run().id : unique([run().id, ...(await fanOut([1, 2], (n) => cotal.child(n, { name: "sub" }), { name: "all" }))]).length);',
+])("a simulation has the result and the timeline of a real run: %s", async (source) => {
+  const runId = await start(source);
+  await space.untilState(runId, (await space.runs.result(runId)).state);
+  const { state, output, error } = await space.runs.get(runId);
+  const { result, steps } = await dryRun(compile(source));
+  expect([result.state, result.output ?? null, result.error?.code, result.error?.message]).toEqual([
+    state,
+    output,
+    error?.code,
+    error?.message,
+  ]);
+  const keys = (await space.runs.steps(runId)).steps.map(({ key }) => key).toSorted();
+  expect(steps.map(({ key }) => key).toSorted()).toEqual(keys);
+  expect(keys.filter((key) => key.includes("timeout"))).toEqual([]);
+});
+
+test("a migration that drops a child and a clean-up cancels the one, and reports that the other did not run", async () => {
+  const runId = await start(`cotal.defer(() => ${callStep("echo", "dropped")}, { name: "unlock" });
+    await cotal.child(1, { name: "sub", source: ${JSON.stringify(GATE)} });`);
+  const child = await firstChild(runId);
+  await space.untilState(runId, "waiting");
+  const { orphans } = await space.runs.migrate(runId, { source: 'cotal.output("new");' });
+  expect(orphans).toEqual(["/defer:unlock#0", "/child:sub#0"]);
+  await space.untilState(child, "cancelled");
+  await space.untilState(runId, "completed");
+  expect(await space.runs.get(runId)).toMatchObject({
+    output: "new",
+    error: { code: "L4104", message: "the clean-up unlock did not run" },
+  });
+  expect(space.callsWith("dropped")).toEqual([]);
 });
 
 describe("a child run", () => {

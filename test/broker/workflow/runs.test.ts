@@ -136,6 +136,18 @@ describe("a run", () => {
     await space.runs.result(id);
     expect(await use({ action: "show", id })).toMatchObject({ state: "completed", output: 2 });
   });
+
+  test.each([
+    ["", ["winner", "index", "value"]],
+    ["2", ["index", "value"]],
+  ])("has the language %j that the cotal_run tool selects", async (language, output) => {
+    const use = async (action: string, source: string) =>
+      JSON.parse(await RUN_TOOL.run({ action, source, language }, { session: space.session } as ToolContext));
+    const source = "cotal.output(keys(await race({ x: () => 1 })));";
+    expect(await use("simulate", source)).toMatchObject({ output });
+    expect(await space.runs.result((await use("start", source)).runId)).toMatchObject({ output });
+    expect((await use("check", "var x;")).problems).toMatchObject(language ? [{ code: "L1003" }] : []);
+  });
 });
 
 describe("effects", () => {

@@ -52,6 +52,8 @@ test.each([
   ["cotal.despawn(a)", "kept", "kept"],
   ["cotal.exec('test', { name: 'x' })", "kept", "kept"],
   ["cotal.diff('fix', { name: 'x' })", "kept", "kept"],
+  ["cotal.child(1, { name: 'x' })", "kept", "kept"],
+  ["cotal.defer(() => 1, { name: 'x' })", "kept", "kept"],
   ["spawn('other')", "L5003", "overridden"],
   ["checkpoint('x', '?')", "L5004", "overridden"],
   ["notify([a], { decision: 'd', outcome: 'o' })", "L5013", "ignored"],

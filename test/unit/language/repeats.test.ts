@@ -43,6 +43,13 @@ test("every renamed step is found, also one that follows the use of a reply", as
   ]);
 });
 
+test("a renamed child run starts again, and a renamed clean-up that has not run does not", async () => {
+  const program = (suffix: string): string =>
+    `cotal.defer(() => ${call("undo")}, { name: "undo${suffix}" });
+     await cotal.child(1, { name: "sub${suffix}", source: "" }); ${ASK}`;
+  expect(await repeats(program(""), program("-2"))).toEqual(["/child:sub#0 /child:sub-2#0"]);
+});
+
 test("the steps of a renamed scope run again", async () => {
   const program = (name: string): string => `await fanOut(["a"], () => ${call("pay")}, { name: "${name}" }); ${ASK}`;
   expect(await repeats(program("all"), program("each"))).toEqual([
