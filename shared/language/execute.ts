@@ -81,6 +81,6 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
     return continued ? { state: "completed", output: null, continued } : { state: "completed", output };
   }
   const { code, message } = toStepError(outcome.error);
-  const { at, step } = outcome.error;
-  return { state: "failed", error: diagnose(program, { code: code as Code, message, at, step }), open };
+  const { at, step, fix } = outcome.error;
+  return { state: "failed", error: diagnose(program, { code: code as Code, message, fix, at, step }), open };
 }

@@ -23,12 +23,13 @@ type Binder = (source: Closure, env: Env) => Eventual<undefined>;
 type Mode = "initialise" | "write";
 
 export function compileKey(node: ast.MemberExpression, scope: Scope): Closure {
-  if (node.computed) return scope.compiler.expression(node.property, scope);
+  if (node.computed || node.property.type === "PrivateIdentifier")
+    return scope.compiler.expression(node.property, scope);
   const name = keyName(node);
   return () => name;
 }
 
-function compileReference(node: Node, scope: Scope): Closure<Pick<Variable, "read" | "write">> {
+function compileReference(node: Node, scope: Scope): Closure<{ read: Closure; write: Variable["write"] }> {
   if (node.type !== "MemberExpression") {
     const reference = variable(node as ast.Identifier, scope);
     return () => reference;
@@ -137,24 +138,26 @@ export function compileAssignment(node: ast.AssignmentExpression, scope: Scope):
   const needsRight = EVALUATES_RIGHT_OPERAND[operator];
   const combine = operator === "" || needsRight ? undefined : operatorFrom(BINARY, operator);
   return chain(compileReference(node.left, scope), ({ read, write }, env) => {
-    const current = operator === "" ? undefined : read(env);
-    if (needsRight && !needsRight(current)) return current;
-    return after(right(env), (operand) => {
-      const value = combine ? combine(current, operand, env.context) : operand;
+    const store = (value: Value): Value => {
       write(value, env);
       return value;
+    };
+    return after(operator === "" ? undefined : read(env), (current) => {
+      if (needsRight && !needsRight(current)) return current;
+      return after(right(env), (operand) => after(combine ? combine(current, operand, env.context) : operand, store));
     });
   });
 }
 
 export function compileUpdate({ argument, operator, prefix }: ast.UpdateExpression, scope: Scope): Closure {
   const change = operator === "++" ? 1 : -1;
-  return chain(compileReference(argument, scope), ({ read, write }, env) => {
-    const current = read(env);
-    if (env.context.standard && typeof current !== "number")
-      throw fault("L4018", `cannot use ${operator} on ${describe(current)}`);
-    const before = toNumber(current, env.context);
-    write(before + change, env);
-    return prefix ? before + change : before;
-  });
+  return chain(compileReference(argument, scope), ({ read, write }, env) =>
+    after(read(env), (current) => {
+      if (env.context.standard && typeof current !== "number")
+        throw fault("L4018", `cannot use ${operator} on ${describe(current)}`);
+      const before = toNumber(current, env.context);
+      write(before + change, env);
+      return prefix ? before + change : before;
+    }),
+  );
 }

@@ -1,6 +1,6 @@
 /**
  * Compiles classes. An instance is a record that holds only its fields, so it is JSON like any other. Its methods are
- * found through `classes`. A class extends another class or an error type.
+ * found through `classes`, as are its getters. Its private members are in a record of their own. A class extends another class or an error type.
  */
 import type * as ast from "acorn";
 import { getMember, getMethod, hasMember, setMember } from "../library/members.ts";
@@ -19,7 +19,7 @@ import {
   fault,
   inherit,
   isPrimitive,
-  setField,
+  privateMembers,
   unsupported,
 } from "../runtime/values.ts";
 import { type Node, identifierAt, keyName, writtenName } from "../syntax/tree.ts";
@@ -35,14 +35,49 @@ function bind(target: Value, self: Value): Value {
 const callOn = (target: Value, self: Value, args: Value[], context: Context): Eventual<Value> =>
   callable(bind(target, self), "the method").call(args, context);
 
-/** A field with the function that computes its initial value. */
-type Field = readonly [name: string, initial: Value];
+/** The key of a `#private` member. It is never a value of the program. */
+export class PrivateName extends Fn {
+  /** The name with the position of the class that declares it. */
+  readonly name: string;
 
-function setFields(self: Value, fields: readonly Field[], context: Context): Eventual<undefined> {
+  constructor(name: string) {
+    super(() => undefined);
+    this.name = name;
+  }
+}
+
+/** Stands for a getter among a class's members. It is never a value of the program. */
+class Getter extends Fn {}
+
+const valueOf = (member: Value, self: Value, context: Context): Eventual<Value> =>
+  member instanceof Getter ? callOn(member, self, [], context) : member;
+
+function privatesWith(self: Value, { name }: PrivateName): ValueRecord | undefined {
+  const members = isPrimitive(self) ? undefined : privateMembers.get(self);
+  return members && Object.hasOwn(members, name) ? members : undefined;
+}
+
+function requirePrivates(self: Value, key: PrivateName): ValueRecord {
+  const members = privatesWith(self, key);
+  if (members === undefined) throw fault("L4014", `${describe(self)} has no member #${writtenName(key)}`);
+  return members;
+}
+
+/** Adds a member to a class or a new instance. */
+function define(self: ValueRecord | Class, key: Field[0], value: Value, context: Context): void {
+  if (typeof key === "string") return setMember(self instanceof Class ? self.statics : self, key, value, context);
+  if (!privateMembers.has(self)) privateMembers.set(self, created({}, context));
+  setMember(privateMembers.get(self), key.name, value, context);
+}
+
+/** A field with the function that computes its initial value. */
+type Field = readonly [key: string | PrivateName, initial: Value];
+
+function setFields(self: ValueRecord | Class, fields: readonly Field[], context: Context): Eventual<undefined> {
   return iterate<never>(fields, (index) => {
     const [name, initial] = fields[index] as Field;
     return after(initial && callOn(initial, self, [], context), (value): undefined => {
-      writeMember(self, name, value, context);
+      define(self, name, value, context);
     });
   });
 }
@@ -57,6 +92,7 @@ class Class extends Fn {
   readonly lineage: readonly Class[];
   readonly statics: ValueRecord;
   readonly methods = new Map<string, Value>();
+  readonly privateMethods: (readonly [PrivateName, Value])[] = [];
   readonly fields: Field[] = [];
   ownConstructor: Value;
 
@@ -89,7 +125,10 @@ class Class extends Fn {
         ? parent.#initialise(self, args, context)
         : parent && after(construct(parent, "the parent class", args, context), copyError);
     return after(
-      after(inherited, () => setFields(self, fields, context)),
+      after(inherited, () => {
+        for (const [key, method] of this.privateMethods) define(self, key, method, context);
+        return setFields(self, fields, context);
+      }),
       () => self,
     );
   }
@@ -99,8 +138,16 @@ class Class extends Fn {
     // An `AggregateError` needs a list, and every other error type converts it to an empty message.
     const blank = errorType ? construct(errorType, "the parent class", [""], context) : created({}, context);
     return after(blank, (self) => {
+      // An error always has its own `message` here, which would hide the getter.
+      if (errorType && inherited(this.lineage, self, "message") instanceof Getter)
+        throw unsupported("L4014", "an error cannot have a getter for `message`; pass the message to `super`");
       classes.set(self as ValueRecord, this);
-      inherit(self as ValueRecord, (name) => inherited(this.lineage, self, name));
+      inherit(self as ValueRecord, (name) => {
+        const member = inherited(this.lineage, self, name);
+        if (member instanceof Getter)
+          throw unsupported("L4014", `the library cannot call the getter ${name}; use a field`);
+        return member;
+      });
       return after(this.#initialise(self as ValueRecord, args, context), () => self);
     });
   }
@@ -125,6 +172,7 @@ function inherited(lineage: readonly Class[], self: Value, name: Value): Value {
 }
 
 function classMember(self: Value, key: Value): Value {
+  if (key instanceof PrivateName) return requirePrivates(self, key)[key.name];
   if (self instanceof Class) return inherited(self.lineage, self, key);
   const type = classOf(self);
   return type && isPrimitive(key) && !Object.hasOwn(self as ValueRecord, String(key))
@@ -133,20 +181,30 @@ function classMember(self: Value, key: Value): Value {
 }
 
 /** Implements `self[key]`, including the members of classes. */
-export function readMember(self: Value, key: Value, context: Context): Value {
+export function readMember(self: Value, key: Value, context: Context): Eventual<Value> {
   const member = classMember(self, key);
-  return member !== undefined || self instanceof Class ? member : getMember(self, key, context);
+  if (member !== undefined || self instanceof Class || key instanceof PrivateName)
+    return valueOf(member, self, context);
+  return getMember(self, key, context);
 }
 
 /** Returns what `self[key](...)` calls, with `this` bound. */
-export const readMethod = (self: Value, key: Value, context: Context): Value =>
-  bind(classMember(self, key) ?? getMethod(self, key, context), self);
+export function readMethod(self: Value, key: Value, context: Context): Eventual<Value> {
+  const member = classMember(self, key);
+  if (member === undefined && !(key instanceof PrivateName)) return bind(getMethod(self, key, context), self);
+  return after(valueOf(member, self, context), (method) => bind(method, self));
+}
 
-export const writeMember = (self: Value, key: Value, value: Value, context: Context): void =>
-  setMember(self instanceof Class ? self.statics : self, key, value, context);
+export function writeMember(self: Value, key: Value, value: Value, context: Context): void {
+  if (classMember(self, key) instanceof Getter) throw fault("L4014", "cannot set a member that has only a getter");
+  if (key instanceof PrivateName) setMember(requirePrivates(self, key), key.name, value, context);
+  else setMember(self instanceof Class ? self.statics : self, key, value, context);
+}
 
 export const containsMember = (key: Value, self: Value, context: Context): boolean =>
-  classMember(self, key) !== undefined || hasMember(key, self, context);
+  key instanceof PrivateName
+    ? privatesWith(self, key) !== undefined
+    : classMember(self, key) !== undefined || hasMember(key, self, context);
 
 export const compileThis = (node: Node, scope: Scope): ((env: Env) => Value) =>
   variable(identifierAt(node, "this") as ast.Identifier, scope).read;
@@ -157,7 +215,10 @@ export function compileSuper(node: Node, scope: Scope, key?: Closure): Closure {
   const { read } = variable(identifierAt(node, "super") as ast.Identifier, scope);
   if (key)
     return chain(key, (name, env) =>
-      bind(inherited((read(env) as Class).lineage.slice(1), self(env), name), self(env)),
+      after(
+        valueOf(inherited((read(env) as Class).lineage.slice(1), self(env), name), self(env), env.context),
+        (member) => bind(member, self(env)),
+      ),
     );
   return (env) =>
     new Fn((args, context) => (read(env) as Class).initialiseParent(self(env) as ValueRecord, args, context));
@@ -188,7 +249,7 @@ export function compileClass(
     : () => undefined;
   const members = (node.body.body as (ast.MethodDefinition | ast.PropertyDefinition)[]).map((member) => ({
     member,
-    name: keyName(member) ?? "",
+    name: member.key.type === "PrivateIdentifier" ? new PrivateName(member.key.name) : (keyName(member) ?? ""),
     create: member.value ? compiler.expression(member.value, scope) : (): undefined => undefined,
   }));
   return chain(parent, (base, outerEnv) => {
@@ -202,10 +263,13 @@ export function compileClass(
     const staticFields: Field[] = [];
     for (const { member, name, create } of members) {
       // Each is a function, so creating it never waits.
-      const value = create(env) as Value;
+      const code = create(env) as Fn | undefined;
+      const value =
+        code && "kind" in member && member.kind === "get" ? new Getter(code.call, code.source, code.traits) : code;
       if (member.type === "PropertyDefinition") (member.static ? staticFields : type.fields).push([name, value]);
       else if (member.kind === "constructor") type.ownConstructor = value;
-      else if (member.static) setField(type.statics, name, value, context);
+      else if (member.static) define(type, name, value, context);
+      else if (name instanceof PrivateName) type.privateMethods.push([name, value]);
       else type.methods.set(name, value);
     }
     return after(setFields(type, staticFields, context), () => type);

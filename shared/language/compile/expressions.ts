@@ -8,8 +8,8 @@ import { join } from "../library/arrays.ts";
 import { deleteMember, setMember } from "../library/members.ts";
 import { createRegExp } from "../library/regexps.ts";
 import { catchable } from "../runtime/catching.ts";
-import { after, iterate } from "../runtime/eventual.ts";
-import { concatenate, construct, invoke, toOperand } from "../runtime/operators.ts";
+import { type Eventual, after, iterate } from "../runtime/eventual.ts";
+import { applyConversion, concatenate, construct, invoke, toOperand } from "../runtime/operators.ts";
 import {
   type Context,
   Fn,
@@ -27,7 +27,7 @@ import {
 } from "../runtime/values.ts";
 import { type Node, keyName, positionOf } from "../syntax/tree.ts";
 import { compileAssignment, compileKey, compileUpdate } from "./assignments.ts";
-import { compileClass, compileSuper, compileThis, readMember, readMethod } from "./classes.ts";
+import { PrivateName, compileClass, compileSuper, compileThis, readMember, readMethod } from "./classes.ts";
 import { BINARY, EVALUATES_RIGHT_OPERAND, UNARY, operatorFrom } from "./operators.ts";
 import { type Closure, type Scope, chain, chainBoth, isDeclared, sourceOf, variable } from "./scope.ts";
 
@@ -70,6 +70,8 @@ export function compileExpression(node: Node, scope: Scope): Closure {
     case "Super":
     case "ThisExpression":
       return compileThis(node, scope);
+    case "PrivateIdentifier":
+      return constant(new PrivateName(node.name));
     case "ClassExpression":
       return compileClass(node, scope);
     case "NewExpression":
@@ -142,8 +144,12 @@ function compileContainer<T>(
   scope: Scope,
   create: (context: Context) => T,
   add: (container: T, value: Value, index: number, context: Context) => unknown,
+  convert?: (value: Value, context: Context) => Eventual<Value>,
 ): Closure<T> {
-  const operands = nodes.map((node) => compileExpression(node.type === "SpreadElement" ? node.argument : node, scope));
+  const operands = nodes.map((node) => {
+    const operand = compileExpression(node.type === "SpreadElement" ? node.argument : node, scope);
+    return convert ? chain(operand, (value, env) => convert(value, env.context)) : operand;
+  });
   const positions = nodes.map(positionOf);
   return (env) => {
     const { context } = env;
@@ -201,6 +207,7 @@ function compileTemplate({ quasis, expressions }: ast.TemplateLiteral, scope: Sc
     () => [texts[0]],
     (list, value, index, context) =>
       list.push(context.legacy ? toText(value, context) : toOperand(value, context), texts[index + 1]),
+    (value, context) => applyConversion(value, "string", context),
   );
   // `join` charges what earlier releases did.
   return chain(parts, (list, { context }) => (context.legacy ? join(list, [""], context) : concatenate(list, context)));

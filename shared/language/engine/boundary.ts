@@ -31,7 +31,7 @@ export async function copyResult(body: () => Eventual<Value>, name: string, chil
   } catch (thrown) {
     if (!(thrown instanceof ProgramError)) throw thrown;
     const copy = new ProgramError(standardCopy(thrown.value, "the thrown value", child), thrown.step);
-    throw Object.assign(copy, { at: thrown.at });
+    throw Object.assign(copy, { at: thrown.at, fix: thrown.fix });
   }
   return result === undefined ? undefined : standardCopy(result, name, child);
 }

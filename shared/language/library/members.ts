@@ -21,7 +21,9 @@ import {
   setField,
   toText,
   unsupported,
+  withFix,
 } from "../runtime/values.ts";
+import { adviceForMethod } from "../syntax/advice.ts";
 import { ARRAY_METHODS, EXTENDED_ARRAY_METHODS } from "./arrays.ts";
 import { MAP_METHODS, SET_METHODS } from "./collections.ts";
 import { DATE_METHODS } from "./dates.ts";
@@ -158,7 +160,8 @@ export function getMember(self: Value, key: Value, context: Context): Value {
   if (methodOf(self, name, context)) throw unsupported("L4020", `the method ${name} is used as a value`);
   const isAbsent = !(self instanceof Fn && (self.traits?.members || name === "prototype"));
   if (isExtended(context) && isAbsent && !(name in JAVASCRIPT_PROTOTYPES[kindOf(self)])) return undefined;
-  throw unsupported("L4014", `${describe(self)} has no member "${name}"`);
+  const error = unsupported("L4014", `${describe(self)} has no member "${name}"`);
+  throw withFix(error, context.standard ? adviceForMethod(String(name), true) : undefined);
 }
 
 export function setMember(self: Value, key: Value, value: Value, context: Context): void {

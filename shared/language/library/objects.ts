@@ -17,6 +17,7 @@ import {
   equals,
   errorTypeOf,
   fault,
+  fieldOrMethod,
   fieldsOf,
   frozenByProgram,
   isNullish,
@@ -126,7 +127,7 @@ function from([source, callback, thisArg]: Value[], context: Context): Eventual<
   if (typeof source === "number" || typeof source === "boolean" || source instanceof Fn)
     throw wrongType("a list, or a record with a `length`", source, unsupported);
   if (!isRecord(source)) return after(forEachOf(source, context, add), () => result);
-  const length = Math.max(0, Math.trunc(toNumber(source["length"], context)) || 0);
+  const length = Math.max(0, Math.trunc(toNumber(fieldOrMethod(source, "length"), context)) || 0);
   // Above the limit, `allocateElements` throws.
   if (length > LIMITS.arrayLength) context.meter.allocateElements(length);
   return after(

@@ -30,9 +30,9 @@ export function catchable<T>(
 }
 
 /** As in JavaScript, a handler may change the error, for example to extend its message. */
-function writable({ value, at }: Fault, context: Context): ProgramError {
+function writable({ value, at, fix }: Fault, context: Context): ProgramError {
   const copy = markAsError(own({ ...(value as ValueRecord) }, context), errorTypeOf(value) ?? "Error");
-  return Object.assign(new ProgramError(copy), { at });
+  return Object.assign(new ProgramError(copy), { at, fix });
 }
 
 /** Implements `finally`. A result of `cleanUp`, or its error, replaces the body's outcome unless that is fatal. */

@@ -1,16 +1,20 @@
 /** The operators whose meaning depends on the kinds of values: calls, `new`, `instanceof`, `==` and `+`. */
-import type { Eventual } from "./eventual.ts";
+import { type Eventual, after } from "./eventual.ts";
 import {
   type Context,
   Fn,
   type Primitive,
   type Value,
   callable,
+  callbackOf,
   describe,
   equals,
   fault,
+  fieldOrMethod,
+  isExtended,
   isNullish,
   isPrimitive,
+  isRecord,
   primitive,
   unsupported,
 } from "./values.ts";
@@ -35,6 +39,18 @@ export function construct(target: Value, name: string, args: Value[], context: C
 export function instanceOf(value: Value, type: Value): boolean {
   if (type instanceof Fn) return type.traits?.hasInstance?.(value) ?? false;
   throw fault("L4011", `the right side of \`instanceof\` is ${describe(type)}, not a constructor`);
+}
+
+/** Calls a record's own `valueOf` or `toString`, as a conversion in JavaScript does. Returns any other value as it is. */
+export function applyConversion(value: Value, hint: "string" | "number", context: Context): Eventual<Value> {
+  if (!isRecord(value) || !isExtended(context)) return value;
+  const call = (name: string): Eventual<Value> => {
+    const method = fieldOrMethod(value, name);
+    return method instanceof Fn ? callbackOf(method, name, value)([], context) : value;
+  };
+  return after(hint === "number" ? call("valueOf") : value, (result) =>
+    isPrimitive(result) ? result : after(call("toString"), (text) => (isPrimitive(text) ? text : value)),
+  );
 }
 
 /** Converts an operand of `+` or `==`. A string is not read yet. */

@@ -109,6 +109,9 @@ export function markAsError<T extends ValueRecord>(record: T, type: string): T {
   return record;
 }
 
+/** The `#private` members of each class and instance that has any. */
+export const privateMembers = new WeakMap<object, ValueRecord>();
+
 const inheritedMethods = new WeakMap<object, (name: string) => Value>();
 
 /** Lets the library find the methods of a class's instance, such as `toJSON`. */
@@ -127,6 +130,8 @@ export class ProgramError extends Error {
   at: Position | undefined;
   /** Whether JavaScript would have run the code without this error. */
   unsupported = false;
+  /** Replaces the advice of the error's code. The program does not see it. */
+  fix: string | undefined;
 
   constructor(value: Value, step?: string) {
     super("the program threw a value");
@@ -163,6 +168,8 @@ export function fault(code: Code, message: string = CODES[code][0], type = ERROR
 export const unsupported = (...args: Parameters<typeof fault>): ProgramError =>
   Object.assign(fault(...args), { unsupported: true });
 
+export const withFix = (error: ProgramError, fix: string | undefined): ProgramError => Object.assign(error, { fix });
+
 /**
  * Whether the error must fail the run. A handler that was written for JavaScript does not expect it, and would continue
  * with a wrong result. The standard language and older runs let a program catch it.
@@ -186,6 +193,9 @@ export function describe(value: Value): string {
 export const tooDeep = (name: string, raise = unsupported): Error =>
   raise("L3041", `${name} contains itself or has more than ${LIMITS.valueDepth} levels`);
 
+const STANDARD_CONVERSIONS =
+  'use a field or `json.stringify(value)`; for an array, use `join(list, ", ")`, `max(...list)`, `min(...list)` or `list.includes(item)`';
+
 /**
  * Converts a value as JavaScript does, and accounts for reading it. Throws where the result would be useless, such as
  * "[object Object]".
@@ -206,12 +216,13 @@ export function primitive(value: Value, context: Context, hint: "string" | "numb
     context.meter.spend(1);
     if (Array.isArray(value)) return joinTexts(value, ",", context, depth + 1);
     if (isRecord(value) && errorTypes.has(value) && !hasOwnConversion(value)) {
-      const { name = errorTypes.get(value), message } = value;
+      const [name = errorTypes.get(value), message] = [fieldOrMethod(value, "name"), value["message"]];
       const parts = [name, message].map((part = "") => String(primitive(part, context, "string", depth + 1)));
       return joinTexts(parts.filter(Boolean), ": ", context);
     }
   }
-  throw unsupported("L4018", `cannot convert ${describe(value)} to a string or number`);
+  const error = unsupported("L4018", `cannot convert ${describe(value)} to a string or number`);
+  throw withFix(error, isExtended(context) ? undefined : STANDARD_CONVERSIONS);
 }
 
 /** JavaScript would call these methods to convert the record. */
@@ -274,7 +285,8 @@ export function elementsOf(value: Value, context: Context, count = Infinity): Va
 export function cursorOf(value: Value, context: Context): Cursor {
   if (value instanceof Instance && value.cursor) return value.cursor();
   if (typeof value !== "string" && !Array.isArray(value)) {
-    throw fault("L4015", `cannot iterate over ${describe(value)}`);
+    const fix = isExtended(context) ? undefined : "use an array or a string; for a record, use `entries(record)`";
+    throw withFix(fault("L4015", `cannot iterate over ${describe(value)}`), fix);
   }
   const items = elementsOf(value, context);
   let index = 0;
@@ -330,8 +342,10 @@ export function transferToParent(root: Value, parent: Context): boolean {
 
 function contentsOf(value: Value[] | ValueRecord | Instance): Iterable<Value> {
   if (value instanceof Instance) return value.contents();
+  if (Array.isArray(value)) return Object.values(value);
   // An error's `cause` is not enumerable.
-  return Array.isArray(value) ? Object.values(value) : Object.getOwnPropertyNames(value).map((key) => value[key]);
+  const fields = Object.getOwnPropertyNames(value).map((key) => value[key]);
+  return privateMembers.has(value) ? [...fields, privateMembers.get(value)] : fields;
 }
 
 /** The values that `Object.freeze` has frozen, as opposed to the engine. */

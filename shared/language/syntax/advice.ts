@@ -66,5 +66,20 @@ const METHODS = table({
   "call apply bind": "call the function directly, or wrap the call in an arrow function",
 });
 
-export const adviceForMethod = (name: string): string =>
-  METHODS.get(name) ?? "check the spelling against the methods in the workflow library reference";
+/** The methods that only the default language has. */
+const NOT_STANDARD_METHODS = table({
+  "sort toSorted": "write `sort(list)` or `sort(list, (item) => item.field)`, which returns a sorted copy",
+  reverse: "write `reverse(list)`, which returns a reversed copy",
+  hasOwnProperty: "write `has(record, key)`",
+  substr: "use `slice`",
+  "match matchAll search": "use `contains`, `startsWith`, `indexOf` or `split`",
+});
+
+export function adviceForMethod(name: string, standard: boolean): string {
+  const list = standard ? 'under "The standard language" in' : "in";
+  return (
+    (standard ? NOT_STANDARD_METHODS.get(name) : undefined) ??
+    METHODS.get(name) ??
+    `check the spelling against the methods ${list} the workflow library reference`
+  );
+}

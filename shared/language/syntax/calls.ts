@@ -3,6 +3,7 @@
  * The engine checks computed ones. The error codes (L3xxx) are explained in `../codes.ts`.
  */
 import type * as ast from "acorn";
+import { CODES } from "../codes.ts";
 import { argumentCount, describeExtra } from "../engine/arguments.ts";
 import { INVALID_CADENCE } from "../engine/wait-until.ts";
 import { Duration, durationsIn, isStandardDuration } from "../library/duration.ts";
@@ -84,6 +85,8 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
     const fix = "write `sort(list, (item) => item.field)`, or `list.toSorted((a, b) => ...)`";
     checker.error("L4016", second, "`sort` takes a key function, not a comparator", fix);
   }
+  if ((name === "max" || name === "min") && checker.standard && first?.type === "ArrayExpression")
+    checker.warning("L4018", first, `in language 2, \`${name}\` fails for an array`, `write \`${name}(...list)\``);
   const signature = SIGNATURES.get(name);
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
   checkArguments(name, signatureFor(signature, { standard: checker.standard, legacy: false }), call, checker);
@@ -117,6 +120,17 @@ function checkCheckpoint(options: Node, { error, warning, standard }: CallChecke
     warning("L4022", schema, "the answer will not be checked against this schema");
 }
 
+/** Only warns, because an `ask` with an invalid schema fails when it is reached, and not before. */
+export function checkSchema(at: Node, schema: Node, { warning }: CallChecker): void {
+  const value = literalValue(schema);
+  const invalid = value === undefined ? undefined : AnswerFields.safeParse(value).error;
+  const type = literalValue(optionOf(schema, "type"));
+  if (type === "object" || optionOf(schema, "properties")?.type === "ObjectExpression") {
+    const fix = `${CODES.L4022[1]}, as in \`{ safe: "boolean", reasons: "array" }\`, and put other rules in the prompt`;
+    warning("L4022", at, "`ask` does not take a JSON Schema, so this step will fail", fix);
+  } else if (invalid) warning("L4022", at, `${describeInvalid("schema", invalid)}, so this step will fail`);
+}
+
 /** Leaves functions that the body defines, and might not call, to the engine. */
 function checkOnce(node: Node, checker: CallChecker): void {
   const callee = checker.builtinCalled(node);
@@ -135,6 +149,9 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
       // A field without a schema holds functions.
       const isData = value !== undefined || node.type === "AwaitExpression";
       if (field.code && isData) error(code, node, `\`${key}\` must be a function`);
+    } else if (name === "ask" && key === "schema") {
+      checkSchema(node, node, checker);
+      checkData(node, error);
     } else if (value === undefined) {
       if (standard && key === "name" && field.required) error("L3013", node);
       else checkData(node, error);

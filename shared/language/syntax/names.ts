@@ -13,7 +13,7 @@ import {
   receiverOf,
 } from "./async.ts";
 import type { Bindings } from "./bindings.ts";
-import { type CallChecker, SIGNATURES, checkCall, hasKnownKeys, optionOf } from "./calls.ts";
+import { type CallChecker, SIGNATURES, checkCall, checkSchema, hasKnownKeys, optionOf } from "./calls.ts";
 import { type Node, declarationsOf, isFunction, keyName, nodesIn, positionOf, writtenBy, writtenName } from "./tree.ts";
 
 const LOOPS = new Set(["ForStatement", "ForOfStatement", "ForInStatement", "WhileStatement", "DoWhileStatement"]);
@@ -114,8 +114,8 @@ export class NameChecker {
       warning(
         "L4014",
         node.property,
-        `no value has a method \`${name}\`, so this call will fail`,
-        adviceForMethod(name),
+        `no value has a method \`${name}\`${this.#checker.standard ? " in language 2" : ""}, so this call will fail`,
+        adviceForMethod(name, this.#checker.standard),
       );
   }
 
@@ -143,6 +143,7 @@ export class NameChecker {
     const builtin = builtinCalled(node, this.#bindings);
     if (builtin === undefined) return;
     checkCall(builtin, node, this.#checker);
+    if (builtin === "ask") this.#checkSchema(node);
     if (builtin === "wait" && !this.#checker.standard) this.#checkWait(node);
     const target = this.#builtins.get(builtin);
     const limit = (target instanceof Fn && target.traits?.maxArguments) || Infinity;
@@ -201,6 +202,14 @@ export class NameChecker {
       return;
     const call = { type: "CallExpression", callee: callback } as Node;
     if (asynchronyOf(call, this.#bindings)) this.#checker.warning("L2102", callback);
+  }
+
+  /** `checkCall` sees only a schema that is written out in the call. */
+  #checkSchema({ arguments: [, argument] }: ast.CallExpression): void {
+    const options = argument && this.#bindings.definitionOf(argument);
+    const written = optionOf(options, "schema");
+    const schema = written && this.#bindings.definitionOf(written);
+    if (written && schema && (schema !== written || options !== argument)) checkSchema(written, schema, this.#checker);
   }
 
   #checkWait(node: ast.CallExpression): void {

@@ -9,17 +9,32 @@ import {
   isFunction,
   nodeAt,
   nodesIn,
+  positionOf,
   replaceNode,
+  writtenName,
 } from "./tree.ts";
 
 export function normalise(tree: ast.Program): void {
   for (const node of nodesIn(tree)) {
-    if (node.type === "Program") hoistVariables(node, []);
+    if (node.type === "ClassBody") qualifyPrivateNames(node);
+    else if (node.type === "Program") hoistVariables(node, []);
     else if (isFunction(node) && node.body.type === "BlockStatement") hoistVariables(node.body, node.params);
     else if (node.type === "PropertyDefinition" && node.value) {
       // A field's initial value is computed for each instance, with its own `this`, like the result of a method.
       node.value = nodeAt(node.value, { type: "FunctionExpression", params: [], body: node.value }) as ast.Expression;
     }
+  }
+}
+
+/** Adds the class's position to the private names that it declares. A nested class comes later, and may replace it. */
+function qualifyPrivateNames(body: ast.ClassBody): void {
+  const keys = body.body.flatMap((member) =>
+    "key" in member && member.key.type === "PrivateIdentifier" ? member.key : [],
+  );
+  const declared = new Set(keys.map(writtenName));
+  for (const node of declared.size > 0 ? nodesIn(body) : []) {
+    if (node.type === "PrivateIdentifier" && declared.has(writtenName(node)))
+      node.name = `${writtenName(node)}#${body.start}:${positionOf(body).imported?.file ?? ""}`;
   }
 }
 

@@ -54,7 +54,8 @@ function refusedByBoth(node: Node): Code | undefined {
   if (isFunction(node) && node.generator) return "L1005";
   if (node.type === "Literal" && node.bigint !== undefined) return "L1030";
   if (node.type === "ArrayExpression" && node.elements.includes(null)) return "L1012";
-  if ("key" in node && "kind" in node && (node.kind === "get" || node.kind === "set")) return "L1015";
+  if ("key" in node && "kind" in node && (node.kind === "set" || (node.kind === "get" && node.type === "Property")))
+    return "L1015";
   return "computed" in node && keyName(node) === "__proto__" ? "L1028" : undefined;
 }
 
@@ -83,8 +84,6 @@ function checkExtension(node: Node, { parent, hasThis }: Context, error: Report)
     error("L1020", node, `\`${node.meta.name}.${node.property.name}\` is not available`, "remove it");
   else if ((node.type === "ThisExpression" || node.type === "Super") && !hasThis)
     error("L1002", node, "there is no `this` outside a method", "use a variable");
-  else if (node.type === "PrivateIdentifier")
-    refuse("private names are", `use an ordinary name, such as \`_${node.name}\``);
   else if (
     node.type === "Property" &&
     node.method &&

@@ -57,11 +57,12 @@ export function declarationAt(at: Node, kind: "const" | "let", id: Node, init: N
 }
 
 /** Returns a variable's name as it was written. Linking adds `#` and a number to the top-level names of each file. */
-export const writtenName = ({ name }: ast.Identifier): string => name.replace(/#.*/, "");
+export const writtenName = ({ name }: { readonly name: string }): string => name.replace(/#.*/, "");
 
 /** Returns the name of a property or member, unless it is computed at run time. */
 export function keyName(node: Extract<Node, { computed: boolean }>): string | undefined {
   const key = node.type === "MemberExpression" ? node.property : node.key;
+  if (key.type === "PrivateIdentifier") return `#${writtenName(key)}`;
   if (key.type === "Literal") return String(key.value);
   return key.type === "Identifier" && !node.computed ? key.name : undefined;
 }

@@ -240,7 +240,7 @@ test.each([
   ["L1019", "new f();"],
   ["L1029", "class A extends Map {}"],
   ["L1029", "class A extends Error { constructor() {} }"],
-  ["L1029", "class A { #a; }"],
+  ["L1015", "class A { set a(value) {} }"],
 ])("the default language reports %j for %s", (codes, source) => {
   const found = codesOf(`const xs = cotal.input; async function f(x) { await sleep(x); }\n${source}`);
   expect(found.sort().join(" ")).toBe(codes);
