@@ -3,8 +3,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { pruneRuns } from "../../../services/workflow/commands/prune.ts";
+import { findLoss } from "../../../services/workflow/effects/lost-posts.ts";
+import { streamState } from "../../../shared/broker/streams/ensure.ts";
 import { runsOf } from "../../../shared/client/runs/runs.ts";
 import { compile, dryRun } from "../../../shared/language/index.ts";
+import { spaceNames } from "../../../shared/protocol/base/names.ts";
 import { workflowKey } from "../../../shared/protocol/run/rows.ts";
 import { matching } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
@@ -211,6 +214,21 @@ describe("a wait with since, when a channel keeps three posts per sender,", () =
     await sendAtGate(runId, "noisy", ...FIVE);
     expect(await outputOf(runId)).toBe(null);
   });
+});
+
+test("posts count as lost by age only if the run last looked before the age limit, and later posts are gone", async ({
+  onTestFinished,
+}) => {
+  await send("aging", "post");
+  await space.plane.json("limits", "set", "chat", "--age", "1d");
+  onTestFinished(async () => void (await space.plane.json("limits", "set", "chat", "--age", "none")));
+  const stream = spaceNames(host.store.space).chat;
+  const { firstSeq } = await streamState(host.store.nc, stream);
+  const lossAfter = (after: number, seenAt: number) =>
+    findLoss(host.store, { stream, filter: "none", after }, async () => true, seenAt);
+  expect(await lossAfter(firstSeq - 2, 0)).toMatchObject({ through: firstSeq - 1, reason: matching(/86400 seconds/) });
+  expect(await lossAfter(firstSeq - 1, 0)).toBeUndefined();
+  expect(await lossAfter(firstSeq - 2, Date.now())).toBeUndefined();
 });
 
 test("the release example rolls back after an objection that was posted before its wait", async () => {
