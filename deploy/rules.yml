@@ -63,8 +63,8 @@ groups:
           summary: "No {{ $labels.job }} instance is running"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalInstanceLost
-        # Compose does not say how many instances there should be, so this compares with the last half hour. It is off
-        # in Kubernetes, which has no proxy, and where a rolling update briefly adds an instance.
+        # Compose does not say how many instances there should be, so this compares with the last half hour. The
+        # Helm chart replaces this expression.
         expr: |
           max by (job, space) (label_replace(
             count by (job, check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"})

@@ -1,12 +1,14 @@
 /**
  * `npm run test:helm`: tests deploy/helm/cotal against its own API server on 127.0.0.1. It is not part of CI.
- * It needs helm 4, kubectl, kube-apiserver, etcd and openssl on PATH. See docs/operations/kubernetes.md.
+ * See docs/operations/kubernetes.md.
  */
 import assert from "node:assert/strict";
+import { checkAlerts } from "./helm/alert-checks.ts";
 import { createPrerequisites, startCluster } from "./helm/api-server.ts";
 import { localPods } from "./helm/local-pods.ts";
-import { checkAlerts, checkDaemons, checkPodAdmission } from "./helm/object-checks.ts";
+import { checkDaemons, checkOtherPods, checkPodAdmission } from "./helm/object-checks.ts";
 import { POD_NAMES, checkProcesses } from "./helm/process-checks.ts";
+import { requirePrograms } from "./helm/programs.ts";
 import { RELEASE, readRelease } from "./helm/release.ts";
 import { Sandbox } from "./helm/sandbox.ts";
 
@@ -20,11 +22,15 @@ const INVALID_VALUES: Readonly<Record<string, RegExp>> = {
   "broker.replicas=5": /not allowed/,
 };
 
+requirePrograms(["helm", "kubectl", "kube-apiserver", "etcd", "openssl", "promtool"]);
 await using sandbox = new Sandbox();
 const helm = (...args: readonly string[]): string => sandbox.run(["helm", ...args]);
 const values = (variant: string): string => `--values=${CHART}/ci/${variant}-values.yaml`;
 
 for (const variant of VARIANTS) helm("lint", "--strict", CHART, values(variant));
+helm("lint", "--strict", CHART, values("full"), `--values=${CHART}/values-small.yaml`, "--set=restoring=true");
+// As after `helm upgrade --reuse-values` from a chart that had neither value.
+assert.doesNotMatch(helm("template", CHART, values("full"), "--set=console=null,restoring=null"), /component: console/);
 for (const [setting, error] of Object.entries(INVALID_VALUES)) {
   assert.throws(() => helm("template", CHART, values("trial"), "--set", setting), error);
 }
@@ -47,10 +53,11 @@ for (const variant of VARIANTS) {
   const release = readRelease(cluster);
   for (const [name, files] of secrets) assert.deepEqual(release.secrets.get(name), files);
   checkDaemons(release);
+  checkOtherPods(release);
   checkPodAdmission(cluster, release);
   const broker = prepare(release, "broker-0");
   sandbox.run([...broker.command, "-t"], broker.env);
   console.log(`ok   ${variant}: the upgrade keeps the keys; settings, pods and the broker's configuration are valid`);
 }
 checkAlerts(cluster);
-console.log("ok   alerts are limited to the release and link to the runbook");
+console.log("ok   alerts are limited to the release, link to the runbook, and fire on the metrics of Kubernetes");

@@ -1,5 +1,6 @@
 /** Checks of the installed objects that need no running daemon. */
 import assert from "node:assert/strict";
+import { consoleConfig } from "../../console/server/config.ts";
 import { authConfig } from "../../services/auth/config.ts";
 import { idpSettings } from "../../services/auth/idp-settings.ts";
 import { operatorFaces } from "../../services/auth/operator-face.ts";
@@ -37,7 +38,8 @@ function checkDaemon(name: DaemonName, pod: PodSpec): void {
 
   const env = environment(pod);
   const { values } = CONFIGS[name].read({ env });
-  const known = new Set<string>(Object.values(CONFIGS[name].settings).map((setting) => setting.env));
+  const settings = Object.values(CONFIGS[name].settings).map((setting) => setting.env);
+  const known = new Set<string>([...settings, "COTAL_DEPLOYMENT", "COTAL_HELM_RELEASE"]);
   for (const key of Object.keys(env)) assert(known.has(key) || !key.startsWith("COTAL_"), `${name} ignores ${key}`);
   if (name === "auth") {
     for (const parse of [idpSettings, operatorFaces, publicFaces]) parse(authConfig.read({ env }).values);
@@ -64,17 +66,21 @@ export function checkPodAdmission({ kubectl, create }: Cluster, release: Release
     create(pods, "--dry-run=server");
   };
   assert.throws(() => submit("restricted", ["manager"]), /violates PodSecurity/);
-  submit("restricted", ["broker", "trust", ...DAEMON_COMPONENTS.filter((name) => name !== "manager")]);
+  submit("restricted", ["broker", "trust", "console", ...DAEMON_COMPONENTS.filter((name) => name !== "manager")]);
   submit("baseline", ["manager"]);
 }
 
-/** Every alert is limited to this release and links to its runbook. */
-export function checkAlerts({ list }: Cluster): void {
-  type Rule = { expr: string; annotations: { runbook_url: string } };
-  const groups = list<{ spec: { groups: { rules: Rule[] }[] } }>("prometheusrules").flatMap(({ spec }) => spec.groups);
-  assert(groups.length > 0);
-  for (const { expr, annotations } of groups.flatMap(({ rules }) => rules)) {
-    assert(expr.includes(`{namespace="${NAMESPACE}",service="${RELEASE}-pods"`), `not limited to the release: ${expr}`);
-    assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operations\/monitoring\.md#/);
+/** The console has valid settings and no keys, and every container of Cotal's image knows where it runs. */
+export function checkOtherPods(release: Release): void {
+  const pod = release.pod("console");
+  assert.deepEqual(consoleConfig.read({ env: environment(pod) }).warnings, []);
+  assert(pod.volumes.every(({ secret }) => secret === undefined) && pod.automountServiceAccountToken === false);
+  for (const component of ["trust", "console", ...DAEMON_COMPONENTS]) {
+    for (const { env } of release.pod(component).containers) {
+      assert.partialDeepStrictEqual(env, [
+        { name: "COTAL_DEPLOYMENT", value: "kubernetes" },
+        { name: "COTAL_HELM_RELEASE", value: `${NAMESPACE}/${RELEASE}` },
+      ]);
+    }
   }
 }

@@ -1,4 +1,5 @@
 # See docs/operations/kubernetes.md. Every `env` is a map of variables from docs/reference/settings.md.
+# These values need three nodes. For a smaller cluster, start from values-small.yaml.
 
 # Build it from the Dockerfile. Use a new tag for each build, or pods are not replaced.
 image: cotal:local
@@ -6,6 +7,8 @@ imagePullSecrets: []
 
 # Add new spaces at the end, because a space's position determines its ports.
 spaces: [main]
+# Starts only the brokers and the trust pod, and creates no space, so that `cotal restore` can.
+restoring: false
 
 # For all daemons, including the OTEL_* variables of docs/operations/tracing.md.
 # COTAL_MAX_CREDENTIAL_SECONDS also applies to the trust pod.
@@ -72,6 +75,12 @@ daemons:
     replicas: 1
     resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { cpu: "2", memory: 4Gi } }
 
+# The web console, on port 7680. It shows the first space, unless `env` sets COTAL_CONSOLE_SPACE.
+console:
+  enabled: true
+  env: {}
+  resources: { requests: { cpu: 25m, memory: 128Mi }, limits: { memory: 384Mi } }
+
 agents:
   # Per manager, for the workspace and the agents' conversations.
   storage: 20Gi
@@ -83,7 +92,7 @@ agents:
 # An empty list allows nothing.
 networkPolicy:
   enabled: true
-  # Peers that may connect to the broker, the public exchange and the serving gateway.
+  # Peers that may connect to the broker, the public exchange, the serving gateway and the console.
   clients:
     - podSelector: { matchLabels: { cotal-client: "true" } }
   # Peers that may read the daemons' metrics.
@@ -107,7 +116,8 @@ networkPolicy:
               cidr: 0.0.0.0/0
               except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
 
-# A ServiceMonitor and a PrometheusRule. They need the Prometheus Operator.
+# A ServiceMonitor and a PrometheusRule. They need the Prometheus Operator, and some alerts need the metrics of
+# the kubelet and of kube-state-metrics.
 monitoring:
   enabled: false
   # The labels by which your Prometheus selects them.

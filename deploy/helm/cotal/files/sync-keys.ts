@@ -5,6 +5,7 @@
  * Invariants
  * 1. Nothing is copied from the `state` folder, which has the operator key and the accounts' identity keys.
  * 2. A new, empty volume never replaces the keys of an existing installation.
+ * 3. While RESTORING is true, no space is created and no daemon gets its keys.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -26,6 +27,7 @@ const DATA = variable("DATA_DIR");
 const SPACES = variable("COTAL_SPACES");
 const RELEASE = variable("RELEASE");
 const READY_FILE = variable("READY_FILE");
+const IS_RESTORING = variable("RESTORING") === "true";
 const BROKER_SECRET = `${RELEASE}-broker-trust`;
 
 type Secret = { readonly data?: Readonly<Record<string, string>> };
@@ -98,6 +100,12 @@ async function sync(): Promise<void> {
   const isDue = Date.now() >= initialiseAt;
   if (isDue) initialise("broker");
   await publish(BROKER_SECRET, join(DATA, "broker", "trust"));
+  if (IS_RESTORING) {
+    if (isDue) initialise("folders", ...SPACES.split(","));
+    // Only once, so that it never runs during `cotal restore`.
+    initialiseAt = Infinity;
+    return;
+  }
   try {
     if (isDue) initialiseSpaces();
   } finally {

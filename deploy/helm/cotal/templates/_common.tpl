@@ -73,3 +73,28 @@ volumeClaimTemplates:
 {{- define "cotal.spacePorts" -}}
 {{ untilStep (last .) (add (last .) (len (first .).Values.spaces) | int) 1 | toJson }}
 {{- end }}
+
+{{/* Empty if not. `helm upgrade --reuse-values` keeps the values of an earlier chart, which lack `console`. */}}
+{{- define "cotal.hasConsole" -}}
+{{ if (.Values.console).enabled }}true{{ end }}
+{{- end }}
+
+{{/* Takes (list $ COUNT). During a restore, only the brokers and the trust pod run. */}}
+{{- define "cotal.replicas" -}}
+{{ if (first .).Values.restoring }}0{{ else }}{{ last . }}{{ end }}
+{{- end }}
+
+{{/* Takes (list $ MAP...), and returns the `env` of a container that runs Cotal's image. Later maps win. */}}
+{{- define "cotal.env" -}}
+{{- $release := (first .).Release }}
+{{- $env := dict "COTAL_DEPLOYMENT" "kubernetes" "COTAL_HELM_RELEASE" (printf "%s/%s" $release.Namespace $release.Name) }}
+{{- range rest . }}
+{{- range $key, $value := . }}{{ $_ := set $env $key $value }}{{ end }}
+{{- end }}
+{{- $list := list }}
+{{- range $key, $value := $env }}
+{{- /* Without toJson, a large number would be written with an exponent. */}}
+{{- $list = append $list (dict "name" $key "value" (kindIs "string" $value | ternary $value (toJson $value))) }}
+{{- end }}
+{{- toYaml $list }}
+{{- end }}

@@ -81,16 +81,10 @@ NODE_COMPILE_CACHE: /managed/.compiled
 {{- $program := include "cotal.program" $name }}
 {{- $semiSpaceMib := has $program (list "auth" "workflow" "serving") | ternary 8 4 }}
 {{- $env := include "cotal.defaultEnv" . | fromYaml }}
-{{- range list $values.env (eq $program "auth" | ternary $values.auth.env dict) ($daemon.env | default dict) }}
-{{- range $key, $value := . }}{{ $_ := set $env $key $value }}{{ end }}
-{{- end -}}
+{{- $authEnv := eq $program "auth" | ternary $values.auth.env dict -}}
 image: {{ quote $values.image }}
 command: [node, --max-semi-space-size={{ $semiSpaceMib }}, services/{{ $program }}/main.ts]
-env:
-  {{- range $key, $value := $env }}
-  {{- /* Without toJson, a large number would be written with an exponent. */}}
-  - { name: {{ quote $key }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }} }
-  {{- end }}
+env: {{- include "cotal.env" (list (first .) $env $values.env $authEnv $daemon.env) | nindent 2 }}
 ports: [{ name: health, containerPort: 9464 }]
 # Not /readyz: a restart would not help a daemon that is waiting for its keys or the broker.
 startupProbe: { httpGet: { path: /livez, port: health }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60 }

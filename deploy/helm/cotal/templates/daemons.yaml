@@ -7,7 +7,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "cotal.metadata" $component | nindent 2 }}
 spec:
-  replicas: {{ $daemon.replicas }}
+  replicas: {{ include "cotal.replicas" (list $ $daemon.replicas) }}
   strategy: { type: RollingUpdate, rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
   selector:
     matchLabels: {{- include "cotal.labels" $component | nindent 6 }}

@@ -4,7 +4,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "cotal.metadata" $component | nindent 2 }}
 spec:
-  replicas: {{ .Values.daemons.manager.replicas }}
+  replicas: {{ include "cotal.replicas" (list . .Values.daemons.manager.replicas) }}
   serviceName: {{ .Release.Name }}-pods
   podManagementPolicy: Parallel
   selector:

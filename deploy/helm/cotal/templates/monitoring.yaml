@@ -20,14 +20,20 @@ spec:
 {{- /* Limit every selector to this release. Otherwise `up == 0` would fire for any target in the cluster. */}}
 {{- $scope := printf "{namespace=%q,service=\"%s-pods\"," .Release.Namespace .Release.Name }}
 {{- $rules := .Files.Get "files/rules.yml" | fromYaml }}
-{{- range $rules.groups }}
+{{- $replacements := include "cotal.kubernetesAlerts" . | fromYaml }}
+{{- range $group := $rules.groups }}
+{{- $kept := list }}
 {{- range $rule := .rules }}
 {{- $withBraces := regexReplaceAll `\b(up|(?:cotal|process|nodejs)_\w+)([^\w{]|$)` .expr "${1}{}${2}" }}
-{{- $_ := set $rule "expr" ($withBraces | replace "{" $scope | replace ",}" "}") }}
+{{- $_ := set $rule "expr" (dig .alert ($withBraces | replace "{" $scope | replace ",}" "}") $replacements) }}
+{{- /* Most expressions drop these labels, which Alertmanager needs to tell releases apart. */}}
+{{- $_ := merge $rule.labels (dict "namespace" $.Release.Namespace "service" (printf "%s-pods" $.Release.Name)) }}
 {{- with $.Values.monitoring.runbookBaseUrl }}
 {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook) }}
 {{- end }}
+{{- if $rule.expr }}{{ $kept = append $kept $rule }}{{ end }}
 {{- end }}
+{{- $_ := set $group "rules" $kept }}
 {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1

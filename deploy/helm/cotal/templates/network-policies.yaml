@@ -17,7 +17,8 @@
 {{- $publicPorts := include "cotal.spacePorts" (list . 8443) | fromJsonArray }}
 {{- $allPods := dict "podSelector" (dict "matchLabels" (include "cotal.releaseLabels" . | fromYaml)) }}
 {{- $pods := dict }}
-{{- range concat (keys .Values.daemons) (list "broker" "trust") }}
+{{- $console := empty (include "cotal.hasConsole" .) | ternary list (list "console") }}
+{{- range concat (keys .Values.daemons) (list "broker" "trust") $console }}
 {{- $_ := set $pods . (dict "podSelector" (dict "matchLabels" (include "cotal.labels" (list $ .) | fromYaml))) }}
 {{- end }}
 {{- range $name, $own := $pods }}
@@ -41,11 +42,17 @@ spec:
     {{- include "cotal.rule" (list "from" $policy.clients $publicPorts) }}
     {{- else if eq $name "serving" }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 7580)) }}
+    {{- else if eq $name "console" }}
+    {{- include "cotal.rule" (list "from" (list $pods.trust) (list 7680)) }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 7680)) }}
     {{- end }}
   egress:
     {{- include "cotal.rule" (list "to" (list $pods.broker) (list (eq $name "broker" | ternary 6222 4222))) }}
     {{- if has $name (list "manager" "trust") }}
     {{- include "cotal.rule" (list "to" (list (get $pods "auth-edge")) $loopbackPorts) }}
+    {{- end }}
+    {{- if and (eq $name "trust") $console }}
+    {{- include "cotal.rule" (list "to" (list $pods.console) (list 7680)) }}
     {{- end }}
     {{- with $policy.dns }}
     - to: {{ toJson . }}

@@ -40,6 +40,9 @@ spec:
 {{- include "cotal.service" (list . "broker" "broker" (list 4222) .Values.broker.service) }}
 {{- include "cotal.service" (list . "serving" "serving" (list 7580) $internal) }}
 {{- include "cotal.service" (list . "auth-edge" "auth-edge" $loopbackPorts $internal) }}
+{{- if include "cotal.hasConsole" . }}
+{{- include "cotal.service" (list . "console" "console" (list 7680) $internal) }}
+{{- end }}
 {{- if or .Values.exchange.tlsSecret .Values.exchange.proxies }}
 {{- include "cotal.service" (list . "exchange" "auth-edge" $publicPorts .Values.exchange.service) }}
 {{- end }}

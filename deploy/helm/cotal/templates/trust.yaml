@@ -4,6 +4,10 @@
 {{- $brokers := list }}
 {{- range until 3 }}
 {{- $brokers = append $brokers (printf "%s-broker-%d.%s-pods" $release . $release) }}
+{{- end }}
+{{- $daemons := list }}
+{{- range $name, $daemon := .Values.daemons }}
+{{- if $daemon.replicas }}{{ $daemons = append $daemons $name }}{{ end }}
 {{- end -}}
 apiVersion: v1
 kind: ConfigMap
@@ -36,7 +40,9 @@ spec:
           image: {{ quote .Values.image }}
           command: [node, /chart/sync-keys.mts]
           env:
+            {{- include "cotal.env" (list .) | nindent 12 }}
             - { name: RELEASE, value: {{ quote $release }} }
+            - { name: RESTORING, value: {{ .Values.restoring | default false | quote }} }
             - { name: DATA_DIR, value: /data }
             - { name: READY_FILE, value: /tmp/ready }
             - { name: SERVICE_ACCOUNT_DIR, value: /var/run/secrets/kubernetes.io/serviceaccount }
@@ -53,6 +59,10 @@ spec:
             # For the CLI.
             - { name: COTAL_SERVER, value: {{ include "cotal.brokerUrl" . | quote }} }
             - { name: COTAL_STATE, value: /data/desk }
+            - { name: COTAL_HELM_DAEMONS, value: {{ join "," $daemons | quote }} }
+            {{- if include "cotal.hasConsole" . }}
+            - { name: COTAL_CONSOLE_ADDRESS, value: "http://{{ $release }}-console:7680" }
+            {{- end }}
           readinessProbe: { exec: { command: [test, -e, /tmp/ready] }, timeoutSeconds: 5 }
           resources: {{ toJson .Values.trust.resources }}
           securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
@@ -72,6 +82,7 @@ spec:
             {{- range include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
             - {{ $release }}-auth-edge:{{ . }}
             {{- end }}
+          env: {{- include "cotal.env" (list .) | nindent 12 }}
           resources: { requests: { cpu: 10m, memory: 64Mi }, limits: { memory: 256Mi } }
           securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
       volumes:
