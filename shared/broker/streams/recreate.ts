@@ -7,6 +7,7 @@
  * 2. Any existing stream of that name is deleted first, so the creation time changes (§8.1).
  * 3. The number of publishes in flight is limited.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
 import { jsApi } from "../../protocol/base/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../protocol/base/errors.ts";
@@ -19,6 +20,7 @@ import { assertStream, toPublishError } from "../storage/write.ts";
 
 const MAX_IN_FLIGHT = 256;
 const ACK_TIMEOUT_MS = 30_000;
+const FIRST_WRITE_RETRY_MS = 100;
 
 export type RestoredMessage = {
   readonly seq: number;
@@ -92,6 +94,7 @@ async function createAt({ nc, spec, maxPerSubject }: RecreateOptions, firstSeq: 
 
 function createPipelinedPublisher(nc: NatsConnection, stream: string) {
   let inFlight = 0;
+  let isFirst = true;
   let failure: Error | undefined;
   let onSettled: (() => void) | undefined;
   const waitForInFlightBelow = async (limit: number): Promise<void> => {
@@ -104,6 +107,10 @@ function createPipelinedPublisher(nc: NatsConnection, stream: string) {
   };
   return {
     store: async (message: RestoredMessage): Promise<void> => {
+      if (isFirst) {
+        isFirst = false;
+        return publishFirst(nc, stream, message);
+      }
       await waitForInFlightBelow(MAX_IN_FLIGHT);
       inFlight += 1;
       void publishAt(nc, stream, message)
@@ -117,6 +124,20 @@ function createPipelinedPublisher(nc: NatsConnection, stream: string) {
     },
     done: () => waitForInFlightBelow(1),
   };
+}
+
+/** A cluster can confirm a stream's creation before its leader receives messages. Until then, nothing is stored. */
+async function publishFirst(nc: NatsConnection, stream: string, message: RestoredMessage): Promise<void> {
+  const deadline = performance.now() + ACK_TIMEOUT_MS;
+  for (; ; await sleep(FIRST_WRITE_RETRY_MS)) {
+    try {
+      return await publishAt(nc, stream, message);
+    } catch (thrown) {
+      const { code, outcome } = toCotalError(thrown);
+      if (code !== ErrorCode.Unavailable || outcome !== Outcome.NotExecuted || performance.now() > deadline)
+        throw thrown;
+    }
+  }
 }
 
 async function publishAt(nc: NatsConnection, stream: string, message: RestoredMessage): Promise<void> {
