@@ -14,10 +14,18 @@ import {
 } from "./async.ts";
 import type { Bindings } from "./bindings.ts";
 import { type CallChecker, SIGNATURES, checkCall, checkSchema, hasKnownKeys, optionOf } from "./calls.ts";
+import { Origins } from "./origins.ts";
 import { type Node, declarationsOf, isFunction, keyName, nodesIn, positionOf, writtenBy, writtenName } from "./tree.ts";
 
 const LOOPS = new Set(["ForStatement", "ForOfStatement", "ForInStatement", "WhileStatement", "DoWhileStatement"]);
-const CALLBACK_METHODS = /^(?:map|flatMap|forEach|filter|some|every|reduce|find(?:Last)?(?:Index)?|from)$/;
+const CALLBACK_METHODS = /^(?:map|flatMap|forEach|filter|some|every|reduce(?:Right)?|find(?:Last)?(?:Index)?|from)$/;
+const REDUCE_ADVICE = "use a loop: `let total = 0; for (const item of items) { total += await step(item); }`";
+
+const isStartOfReduce = (call: Node | undefined, operand: Node): boolean =>
+  call?.type === "CallExpression" &&
+  call.arguments[1] === operand &&
+  call.callee.type === "MemberExpression" &&
+  /^reduce(?:Right)?$/.test(keyName(call.callee) ?? "");
 
 export class NameChecker {
   /** The calls that are returned from inside `try` without `await`. That `try` does not see them fail. */
@@ -25,6 +33,7 @@ export class NameChecker {
   readonly #bindings: Bindings;
   readonly #builtins: ReadonlyMap<string, Value>;
   readonly #checker: CallChecker;
+  readonly #origins: Origins;
   readonly #final: Node | undefined;
   /** Whether a loop calls the function, by the name in its declaration. */
   readonly #calledInLoop = new Map<Node, boolean>();
@@ -33,6 +42,7 @@ export class NameChecker {
     this.#bindings = bindings;
     this.#builtins = builtins;
     this.#checker = checker;
+    this.#origins = new Origins(bindings);
     this.#final = finalExpression(bindings.nodes[0] as ast.Program);
   }
 
@@ -110,7 +120,8 @@ export class NameChecker {
     const methods = this.#checker.standard ? STANDARD_METHOD_NAMES : METHOD_NAMES;
     const isCalled = parent?.type === "CallExpression" && parent.callee === node && !parent.optional;
     // Only a warning: a record may get the field under a computed name.
-    if (isCalled && owner === undefined && !methods.has(name) && !this.#bindings.fields.has(name))
+    const isIndex = /^\d+$/.test(name);
+    if (isCalled && !isIndex && owner === undefined && !methods.has(name) && !this.#bindings.fields.has(name))
       warning(
         "L4014",
         node.property,
@@ -159,7 +170,8 @@ export class NameChecker {
 
   #checkAwaited(node: ast.CallExpression): void {
     const { error, warning, standard } = this.#checker;
-    const asynchrony = asynchronyOf(node, this.#bindings);
+    const asynchrony =
+      asynchronyOf(node, this.#bindings) ?? (this.#origins.mayBeAsync(node.callee) ? "likely" : undefined);
     if (asynchrony === undefined || builtinCalled(node, this.#bindings) === `${INTRINSIC}setTimeout`) return;
     const [receiver, operand] = receiverOf(node, this.#bindings);
     // The parser replaces a misplaced `await`, which it has already reported, with `~`.
@@ -174,6 +186,8 @@ export class NameChecker {
     } else if (standard || operand !== this.#final) {
       if (asynchrony === "likely")
         warning("L2013", node, "this call is not awaited, but unlike JavaScript the workflow waits for it here");
+      else if (isStartOfReduce(receiver, operand))
+        error("L2013", node, "`reduce` cannot start from a promise", REDUCE_ADVICE);
       else
         error(
           "L2013",
@@ -196,12 +210,11 @@ export class NameChecker {
   }
 
   #checkCallback({ callee, arguments: args }: ast.CallExpression): void {
-    const method = callee.type === "MemberExpression" ? (keyName(callee) ?? "") : "";
+    if (this.#checker.standard || callee.type !== "MemberExpression") return;
+    const method = keyName(callee) ?? "";
     const callback = args[method === "from" ? 1 : 0];
-    if (this.#checker.standard || !callback || !CALLBACK_METHODS.test(method) || this.#bindings.fields.has(method))
-      return;
-    const call = { type: "CallExpression", callee: callback } as Node;
-    if (asynchronyOf(call, this.#bindings)) this.#checker.warning("L2102", callback);
+    if (!callback || !CALLBACK_METHODS.test(method) || !this.#origins.mayBeAsync(callback)) return;
+    if (!this.#origins.mayHaveOwnMethod(callee.object, method)) this.#checker.warning("L2102", callback);
   }
 
   /** `checkCall` sees only a schema that is written out in the call. */

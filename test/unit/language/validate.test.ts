@@ -230,6 +230,27 @@ test.each([
   ["L2013", "f(1).catch(log); log(1);"],
   ["L2013?", "const r = { async g() {} }; r.g(); log(1);"],
   ["L2102?", "xs.forEach(async (x) => { await f(x); });"],
+  ["L2102?", "cotal.output({ filter: xs.filter(f) });"],
+  ["L2102?", "const r = { forEach: true }; xs.forEach(f);"],
+  ["L2102?", "const r = { map(g) {} }; class C { map(g) {} } [r, new C()].map(f);"],
+  ["L2102?", "const r = { async some() {} }; [1].some(f);"],
+  ["L2102?", "[f].forEach((g) => g());"],
+  ["", "const r = { map(g) {} }; r.map(f); const make = () => ({ map: (g) => 1 }); make().map(f);"],
+  ["", "class C { map(g) {} all() { this.map(f); } } class D extends C {} const d = new D(); d.map(f);"],
+  ["", "const r = {}; r.map = (g) => 1; r.map(f);"],
+  ["L2013?", "const hs = [f, f]; for (const h of hs) h();"],
+  ["L2013?", "const hs = []; hs.push(async () => {}); hs[0](); log(1);"],
+  ["L2013?", "const r = { cb: null }; r.cb = async () => {}; r.cb(); log(1);"],
+  ["L2013?", "function each(list, g) { for (const x of list) g(x); } each(xs, f); log(1);"],
+  ["L2013?", "function run({ job }) { job(); } run({ job: f }); log(1);"],
+  ["L2013?", "let g = log; if (xs) g = f; g(1); log(1);"],
+  ["L2013?", "const m = new Map(); m.set('a', f); m.get('a')(); log(1);"],
+  ["L2013?", "for (const [key, h] of Object.entries({ f })) h(key);"],
+  ["L2013?", "const make = () => async () => {}; const g = make(); g(); log(1);"],
+  ["L2013?", "const run = (g) => g(); run(f); log(1);"],
+  ["", "const hs = [f]; for (const h of hs) await h(); await Promise.all(hs.map((h) => h()));"],
+  ["", "function each(list, g) { for (const x of list) g(x); } each(xs, (x) => x); log(1);"],
+  ["", "const a = { async go() {} }; const b = { go() {} }; b.go(); log(1);"],
   ["L2103?", "while (xs) await wait(message('c'));"],
   ["L2103?", "const next = () => wait(message('c'), { timeout: '1m' }); for (;;) await next();"],
   ["", "while (xs) await wait(message('c'), { since: 'start' }); await wait(message('c'));"],
@@ -253,6 +274,13 @@ test.each([
   "process.env.TOKEN;",
 ])("the advice for %s is a declared command", (source) => {
   expect(check(source)).toMatchObject([{ severity: "error", fix: expect.stringContaining("`cotal.exec`") }]);
+});
+
+test("the advice for a reduce that starts from a promise is a loop", () => {
+  const found = check("await [1].reduce(async (sum, x) => (await sum) + x, Promise.resolve(0));");
+  expect(found.filter(({ severity }) => severity === "error")).toMatchObject([
+    { code: "L2013", fix: expect.stringContaining("use a loop") },
+  ]);
 });
 
 test("a diagnostic has the standard's fields", () => {
