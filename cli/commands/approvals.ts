@@ -1,6 +1,7 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
 import { type Approval, type Approvals, approvalsOf } from "../../shared/client/checkpoints/approvals.ts";
+import { LATEST_DEADLINE } from "../../shared/protocol/api/checkpoint-shapes.ts";
 import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
 import { isObject } from "../../shared/protocol/base/json.ts";
 import { memberCredentials } from "../auth/identity.ts";
@@ -74,9 +75,10 @@ function print(out: Output, { id, endpoint, token, approval, schema, createdAt, 
   // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
   const isToolCall = endpoint === EndpointName.Manager;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
+  const expiry = deadline < LATEST_DEADLINE ? `expires in ${formatAge(deadline - Date.now())}` : "does not expire";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
-    `${out.style("bold", id)}  from ${from}, expires in ${formatAge(deadline - Date.now())}`,
+    `${out.style("bold", id)}  from ${from}, ${expiry}`,
     `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
     ...field("details", isToolCall ? undefined : details),
     ...field("approver", approver),

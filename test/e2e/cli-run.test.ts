@@ -93,8 +93,39 @@ test("the command that show offers answers only its own question, and only with 
   expect((await answer("--value", '{"approved":"no"}')).err).toContain("approved must be true or false");
   expect((await answer()).code).toBe(0);
   await shown(runId, "To production?");
-  expect(await answer()).toMatchObject({ code: 1, err: expect.stringContaining("answered") });
+  expect(await answer()).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/answered\n +next: nothing was changed/),
+  });
   expect((await plane.json("run", "show", runId)).at(-1)).toMatchObject({ waitingFor: ["/checkpoint:deploy#1"] });
+}, 90_000);
+
+test("answer warns about a value without a verdict, and asks for a value that a schema needs", async () => {
+  const source = `
+    const plain = await checkpoint("plain", "Plain?");
+    const typed = await checkpoint("typed", "Typed?", { schema: { why: "string" } });
+    cotal.output([plain.value, typed.value]);`;
+  const runId = await startUntil("values.js", source, "Plain?");
+  await until("the question is listed", async () => (await plane.run("approvals")).out.includes(runId), 60_000);
+  expect((await plane.run("approvals")).out).toContain(`(run ${runId}), does not expire`);
+  const answer = (...options: string[]) => plane.run("run", "answer", runId, ...options);
+  const command = ["run", "answer", runId, "--value", '"yes"', "--state", plane.state];
+  const terminal = startTerminal([process.execPath, programFile("cli/main"), ...command], {});
+  onTestFinished(terminal.kill);
+  await terminal.next("[n] no: ");
+  terminal.type("n");
+  expect(await terminal.exitCode()).toBe(1);
+  expect(await answer("--value", "true")).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('no boolean "approved"'),
+  });
+  await shown(runId, "Typed?");
+  expect(await answer()).toMatchObject({ code: 1, err: expect.stringContaining("pass --value") });
+  expect(await answer("--value", '{"why":"x"}')).toMatchObject({
+    code: 0,
+    err: expect.not.stringContaining("Warning"),
+  });
+  await shown(runId, 'Output: [true,{"why":"x"}]');
 }, 90_000);
 
 test("show says why a run is retrying", async () => {

@@ -1,7 +1,10 @@
 /** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`: the commands that change existing workflow runs. */
 import type { Command } from "commander";
+import { readAllSteps } from "../../../shared/client/runs/runs.ts";
+import type { Runs } from "../../../shared/client/runs/types.ts";
 import { parseDuration } from "../../../shared/language/library/duration.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { isObject } from "../../../shared/protocol/base/json.ts";
 import { RepeatedSteps } from "../../../shared/protocol/run/repeats.ts";
 import { Exit, UsageError } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
@@ -11,7 +14,8 @@ import { type Invocation, handle } from "../../program.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { hasKeyboard, readKey } from "./keyboard.ts";
 import { loadReplacement } from "./program-file.ts";
-import { runItem } from "./progress.ts";
+import { runItem, takesAnswer } from "./progress.ts";
+import { takesKey } from "./questions.ts";
 
 export function registerControl(run: Command): void {
   const answerCommand = run
@@ -49,8 +53,31 @@ export function registerControl(run: Command): void {
 
 async function answer(invocation: Invocation<{ value?: string }>, runId = "", step?: string): Promise<void> {
   const value = await jsonArgument("--value", invocation.options.value);
-  const answered = await withRuns(invocation, (runs) => runs.answer(runId, { step, value }));
+  const answered = await withRuns(invocation, async (runs) => {
+    // The host treats `null` as no value, and refuses an `approved` that is not a boolean.
+    const lacksVerdict = value !== undefined && value !== null && !(isObject(value) && "approved" in value);
+    const question = lacksVerdict ? await yesOrNoQuestion(runs, runId, step) : undefined;
+    if (question !== undefined) await confirmWithoutVerdict(invocation, question);
+    return runs.answer(runId, { step: question ?? step, value });
+  });
   invocation.out.item({ kind: "answered", ...answered }, `Answered ${oneLine(answered.step)}. Run ${runId} continues.`);
+}
+
+/** Returns the key of the open checkpoint that `step` selects, if that has no schema. */
+async function yesOrNoQuestion(runs: Runs, runId: string, step: string | undefined): Promise<string | undefined> {
+  const { steps } = await readAllSteps(runs, runId, { state: "pending" });
+  const [only, other] = steps.filter((each) => takesAnswer(each) && [undefined, each.key, each.name].includes(step));
+  return only !== undefined && other === undefined && takesKey(only) ? only.key : undefined;
+}
+
+/** A program may expect any value from a checkpoint without a schema, so the value is not refused. */
+async function confirmWithoutVerdict({ options, out }: Invocation<{ value?: string }>, step: string): Promise<void> {
+  const advice = `to approve, leave out --value; to deny, use --value '{"approved":false}'`;
+  const message = `the value has no boolean "approved", so a program that tests value.approved takes it as a no`;
+  out.notice({ kind: "notice", about: "value", step, message, next: advice }, `Warning: ${message}.`);
+  if (out.json || options.value === "-" || !hasKeyboard()) return;
+  const key = await readKey("Send it anyway? [y] yes  [n] no: ", ["y", "n"], new AbortController().signal);
+  if (key !== "y") throw notExecuted(ErrorCode.Cancelled, "the answer was not sent", advice);
 }
 
 async function cancel(invocation: Invocation<OperatorFlag & { reason?: string }>, runId = ""): Promise<void> {

@@ -28,6 +28,9 @@ export function stepItem({ kind, ...step }: RunStep): Item {
   return { kind: "step", type: kind, ...withIsoTimestamps(step, "startedAt", "endedAt", "deadline") };
 }
 
+export const takesAnswer = ({ kind, held, participant }: RunStep): boolean =>
+  kind === "checkpoint" || held === true || participant !== undefined;
+
 export const formatDuration = (ms: number): string => (ms < 1000 ? `${Math.max(0, ms)}ms` : formatAge(ms));
 
 /**
@@ -178,8 +181,7 @@ export async function followRun(
 
 async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
-  const takesAnswer = step.kind === "checkpoint" || step.held === true || step.participant !== undefined;
-  if (!takesAnswer || step.state !== "pending" || out.json) return;
+  if (!takesAnswer(step) || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   const full = pending?.steps.find(({ key }) => key === step.key);

@@ -123,6 +123,8 @@ function assertMatches(schema: unknown, value: unknown): void {
   const compiled = compileAnswerSchema(schema);
   const problems = compiled.check(orEmptyObject(compiled, value), ANSWER_BUDGET_MS);
   if (problems.length === 0) return;
+  if (value === undefined)
+    throw badRequest("this checkpoint needs a value as its answer", "pass --value with JSON that matches its schema");
   const list = problems.map(({ path, message }) => `${path || "the value"} ${message}`).join("; ");
   throw badRequest(
     `the answer does not match the checkpoint's schema: ${list}`,

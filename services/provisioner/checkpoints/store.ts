@@ -172,13 +172,14 @@ export function assertWaiting({ now }: CheckpointStore, stored: StoredCheckpoint
 }
 
 export function noLongerWaiting({ status: { state, deadline } }: StoredCheckpoint, now: number): CotalError {
-  if (state === "resumed") return notExecuted(ErrorCode.Conflict, "the checkpoint was already answered");
-  if (state === "cancelled") return notExecuted(ErrorCode.Conflict, "the checkpoint was cancelled");
+  const next = "nothing was changed; cotal approvals lists what still waits for an answer";
+  if (state === "resumed") return notExecuted(ErrorCode.Conflict, "the checkpoint was already answered", next);
+  if (state === "cancelled") return notExecuted(ErrorCode.Conflict, "the checkpoint was cancelled", next);
   // A cluster rejects the second of two settlements before the first can be read.
   if (state === "waiting" && now < deadline) {
-    return notExecuted(ErrorCode.Conflict, "the checkpoint was answered or cancelled at the same time");
+    return notExecuted(ErrorCode.Conflict, "the checkpoint was answered or cancelled at the same time", next);
   }
-  return notExecuted(ErrorCode.Expired, `the checkpoint expired at ${new Date(deadline).toISOString()}`);
+  return notExecuted(ErrorCode.Expired, `the checkpoint expired at ${new Date(deadline).toISOString()}`, next);
 }
 
 /** Whether reading a listed checkpoint failed because one of its rows is unreadable or missing. */
