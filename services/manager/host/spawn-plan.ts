@@ -30,6 +30,14 @@ export async function planSpawn(
   const own = (loaded.source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
   const cwd = args.cwd === undefined ? own : requestedDirectory(persona, own, args.cwd);
   const { preset } = checkLaunch(persona, cwd);
+  const planned = args.worktree === undefined ? undefined : await worktrees.plan(cwd, args.worktree, args.run);
+  if (planned && args.cwd !== undefined && !(await worktrees.hasDirectory(planned.worktree, planned.cwd))) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `cwd ${JSON.stringify(args.cwd)} has no committed files, so the worktree ${args.worktree} does not contain it`,
+      "commit a file in that directory, or spawn without cwd or without worktree",
+    );
+  }
   return {
     v: 1,
     agentId: agentIdOf(goal),
@@ -39,7 +47,7 @@ export async function planSpawn(
     spawnedAt: Date.now(),
     persona: { ...persona, agent: preset },
     personaVersion: loaded.version,
-    ...(args.worktree === undefined ? { cwd } : await worktrees.plan(cwd, args.worktree, args.run)),
+    ...(planned ?? { cwd }),
     ...newAgentSecret(),
     uids: [],
     launches: 0,

@@ -52,7 +52,8 @@ export function checkLaunch(
   }
   const preset = persona.agent ?? defaultPreset(persona, env);
   if (preset === undefined) {
-    throw cannotStart(persona, "no known agent program is on PATH", "install one, or set agent: scripted to try Cotal");
+    const next = "install one, or try Cotal with a persona file that sets agent: scripted, and spawn it by name";
+    throw cannotStart(persona, "no known agent program is on PATH", next);
   }
   if (preset === "scripted") return { preset, file: process.execPath, args: [] };
   const known = PROGRAMS[preset];

@@ -7,7 +7,7 @@
  * 3. A worktree is not removed while an agent or a step uses it.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import type { Log } from "../../../shared/daemon/log.ts";
 import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
 import type { RemovedWorktree } from "../../../shared/protocol/api/workspace-contract.ts";
@@ -71,6 +71,15 @@ export class Worktrees {
     const isBlocked = (await git.tipOf(repository, parent)) !== undefined;
     const branch = isBlocked ? `cotal-worktree/${folder}` : `${parent}/${rest}`;
     return { worktree: { name, branch, path, repository }, cwd };
+  }
+
+  /** Whether a planned `cwd` exists in its worktree, or will once that is checked out. */
+  async hasDirectory({ path, repository, branch }: Worktree, cwd: string): Promise<boolean> {
+    const { git } = this.tools;
+    const directory = relative(path, cwd);
+    if (directory === "" || existsSync(cwd)) return true;
+    const commit = (await git.tipOf(repository, branch)) ?? "HEAD";
+    return (await git.run(repository, ["ls-tree", "-d", commit, "--", `./${directory}`])) !== "";
   }
 
   /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */

@@ -15,6 +15,9 @@ import { type Branch, CANCELLED, FATAL_KIND } from "./branch.ts";
 import { branchPath, digest, isInside, keyOf } from "./journal.ts";
 import { never } from "./walk.ts";
 
+const OFFLINE_PARTICIPANT_FIX =
+  "start the run without --detach, or keep a session of that actor online; a checkpoint can ask someone who is offline";
+
 /** Hashes the inputs that must be the same on replay. For a scope, these include its kind and name. */
 function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
   const { hashed } = STEP_SIGNATURES[kind];
@@ -154,6 +157,7 @@ export class Step {
   errorFrom(recorded: JournalEntry["error"]): ProgramError {
     const error = new ProgramError(this.receive(recorded ?? null), this.key);
     error.unsupported = (this.kind === "waitUntil" || this.kind === "defer") && recorded?.kind === FATAL_KIND;
+    if (this.kind === "participant" && recorded?.code === "L4002") error.fix = OFFLINE_PARTICIPANT_FIX;
     return error;
   }
 

@@ -1,5 +1,5 @@
 /** Workflow steps that use the manager's workspace, on a real space with a real repository. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Change, type LandResult, agentsOf } from "../../../shared/client/agents/index.ts";
@@ -60,6 +60,26 @@ test("a run's agents share a worktree, which stays when one of them is despawned
   expect(existsSync(agents[1]?.worktree?.path ?? "")).toBe(true);
   await approveWhenAsked(space, runId);
   expect(await runs.result(runId)).toMatchObject({ output: ["done", "L4002"] });
+});
+
+test("a spawn's cwd must be a directory that its worktree has", { timeout: 120_000 }, async () => {
+  const root = realpathSync(space.workspace);
+  for (const directory of ["src/tracked", "src/untracked"]) mkdirSync(join(root, directory), { recursive: true });
+  commitFiles(root, { "src/tracked/file": "text" });
+  const [manager] = (await space.agents.managers()).managers;
+  const { runId } = await runs.start({
+    source: `
+      const placement = { endpoint: "manager", instanceId: "${manager?.instanceId}" };
+      const outcomes = [];
+      for (const cwd of cotal.input) {
+        try {
+          outcomes.push((await spawn("helper", { cwd, placement, worktree: "part" })).worktree);
+        } catch (error) { outcomes.push(error.code + " " + error.message); }
+      }
+      cotal.output(outcomes);`,
+    input: [join(root, "src/untracked"), join(root, "src/tracked")],
+  });
+  expect((await runs.result(runId)).output).toEqual([expect.stringMatching(/^L4000 .*no committed files/), "part"]);
 });
 
 async function startChange(file: string): Promise<string> {

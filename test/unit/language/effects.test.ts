@@ -29,6 +29,13 @@ test.each([
   expect(await host.finish(TEAM + source)).toEqual(result);
 });
 
+test("the advice for an offline participant is about the run's starter", async () => {
+  const host = new TestHost({ me: { error: { code: "L4002", message: "offline" } } });
+  expect(await host.finish("await participant({ name: 'me' });")).toMatchObject({
+    error: { code: "L4002", fix: expect.stringContaining("--detach") },
+  });
+});
+
 test("F2.06 a handoff returns the next agent's handle", async () => {
   const script = { work: { result: { status: "handoff", to: "b-2" } } };
   expect(await evaluate(`${TEAM} cotal.output((await work(a)).to);`, script)).toEqual({
