@@ -4,8 +4,9 @@ import { asynchronyOf } from "./async.ts";
 import type { Binding, Bindings } from "./bindings.ts";
 import { type FunctionNode, type Node, isFunction, keyName, nodesIn } from "./tree.ts";
 
-/** How many expressions one question follows, which keeps the time for a large program linear. */
+/** How many expressions one question follows, and all questions about a program. These bound the time of a check. */
 const MAX_ORIGINS = 100;
+const MAX_TOTAL = 50_000;
 
 const STORING_METHODS = /^(?:push|unshift|splice|add|set)$/;
 const READING_METHODS =
@@ -19,6 +20,7 @@ export class Origins {
   readonly #bindings: Bindings;
   readonly #sources = new Map<Node | Binding, readonly Node[]>();
   readonly #results = new Map<Node, readonly Node[]>();
+  #followed = 0;
 
   constructor(bindings: Bindings) {
     this.#bindings = bindings;
@@ -35,6 +37,7 @@ export class Origins {
 
   /** Whether the value may be a record or an instance to which the program has given a method with this name. */
   mayHaveOwnMethod(value: Node, name: string): boolean {
+    if (this.#followed > MAX_TOTAL) return false;
     const bindings = this.#bindings;
     const holders = (bindings.fields.get(name) ?? []).slice(0, MAX_ORIGINS).flatMap((field) => {
       if (!isFunction(bindings.definitionOf(field))) return [];
@@ -43,6 +46,7 @@ export class Origins {
         return bindings.definitionOf(parent.left.object) ?? [];
       return bindings.pathTo(field).find(({ type }) => /^(?:ObjectExpression|Class[DE])/.test(type)) ?? [];
     });
+    this.#followed += holders.length;
     const ownerOf = (node: Node): Node | null | undefined => {
       if (node.type === "NewExpression") return node.callee;
       return "superClass" in node ? node.superClass : undefined;
@@ -58,8 +62,10 @@ export class Origins {
   }
 
   #follow(start: Node, next: (node: Node) => readonly Node[]): Node[] {
+    if (this.#followed > MAX_TOTAL) return [start];
     const found = new Set([start]);
     for (const node of found) for (const source of next(node).slice(0, MAX_ORIGINS - found.size)) found.add(source);
+    this.#followed += found.size - 1;
     return [...found];
   }
 
