@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS, connect } from "../../shared/client/index.ts";
 import { AckBody, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
 import { answerParent } from "./child.ts";
 import { type SideName, pause, sinceStamp, stamp } from "./jobs.ts";
-import { type Crew, type Shift, type Told, actorOf } from "./load-crew.ts";
+import { type Crew, type Outage, type Shift, type Told, actorOf } from "./load-crew.ts";
 import { emptySpread, note } from "./spread.ts";
 
 type Agent = {
@@ -21,17 +21,26 @@ type Agent = {
 const OPEN_AT_ONCE = 8;
 /** Time for the last messages of a run to arrive. */
 const TAIL_MS = 3000;
+/** A message that arrives later than this was part of a backlog. */
+const LATE_MS = 10_000;
 
-const SIDES: Readonly<Record<SideName, (crew: Crew, at: number) => Promise<Agent>>> = {
-  ours: async ({ url, creds, channels, peers, limits }, at) => {
+const SIDES: Readonly<Record<SideName, (crew: Crew, at: number, isReturning?: true) => Promise<Agent>>> = {
+  ours: async ({ url, creds, channels, peers, limits }, at, isReturning) => {
     const channel = channels[at] ?? "";
     const session = await connect({
       servers: [url],
       limits,
       credentials: { kind: "static", text: creds[at] ?? "" },
     });
-    const { class: kind, shortfall } = await session.join(channel, { replay: false });
-    if (kind !== "durable" || shortfall !== undefined) throw new Error(`joined ${kind}: ${shortfall ?? ""}`);
+    try {
+      const { class: kind, shortfall } = await session.join(channel, { replay: false });
+      // A returning agent is still a member, even if the delivery service is too busy to confirm that.
+      if (!isReturning && (kind !== "durable" || shortfall !== undefined))
+        throw new Error(`joined ${kind}: ${shortfall ?? ""}`);
+    } catch (error) {
+      await session.close();
+      throw error;
+    }
     return {
       post: (text) => session.send(channel, text),
       write: (text) => session.dm(`${session.me.principal.owner}.${actorOf(peers[at] ?? 0)}`, text),
@@ -98,59 +107,80 @@ let onText = (_agent: number, _text: string): void => undefined;
 /** The number of posts among the first sends, spread evenly. */
 const tenths = (sends: number, posts: number): number => Math.floor((sends * posts) / 10);
 
-/** Every agent sends once per interval, at its own offset. */
-async function run(
-  { textBytes, posts, everySeconds }: Crew,
-  agents: readonly Agent[],
-  seconds: number,
-): Promise<Shift> {
+/** Tries again after a failure, as an agent's runner would. Returns `undefined` once the time `end` has passed. */
+async function reopen(crew: Crew, at: number, end: number): Promise<Agent | undefined> {
+  while (performance.now() < end) {
+    const agent = await SIDES[crew.side](crew, at, true).catch(() => pause(1000));
+    agent?.listen((text) => onText(at, text));
+    if (agent !== undefined) return agent;
+  }
+  return undefined;
+}
+
+/** Every agent sends once per interval, at its own offset. A send that is still unsent at the end counts as failed. */
+async function run(crew: Crew, agents: (Agent | undefined)[], seconds: number, outage?: Outage): Promise<Shift> {
+  const { textBytes, posts, everySeconds } = crew;
   const received = agents.map(() => 0);
   const [receipt, shown] = [emptySpread(), emptySpread()];
-  let posted = 0;
-  let written = 0;
-  let failed = 0;
+  let [posted, written, failed, lastLateAt] = [0, 0, 0, 0];
+  const began = performance.now();
+  const end = began + seconds * 1000 + TAIL_MS;
+  const pauseUntil = (ms: number): Promise<unknown> => pause(Math.max(0, began + ms - performance.now()));
   onText = (at, text) => {
     received[at] = (received[at] ?? 0) + 1;
-    note(shown, sinceStamp(text));
+    const ageMs = sinceStamp(text);
+    note(shown, ageMs);
+    if (ageMs > LATE_MS) lastLateAt = performance.now() - began;
   };
-  const began = performance.now();
+  const send = async (at: number, isPost: boolean): Promise<void> => {
+    const [agent, text] = [agents[at], stamp().padEnd(textBytes, ".")];
+    try {
+      if (agent === undefined || performance.now() > end) throw new Error("not sent in time");
+      await (isPost ? agent.post(text) : agent.write(text));
+      if (isPost) posted += 1;
+      else written += 1;
+      note(receipt, sinceStamp(text));
+    } catch {
+      failed += 1;
+    }
+  };
   await Promise.all(
-    agents.map(async (agent, at) => {
+    agents.map(async (_, at) => {
+      // Agents are dealt to the channels in turn, so this selects every second member of each channel.
+      let away = outage && Math.floor((crew.first + at) / outage.channels) % 2 === 1 ? outage : undefined;
       for (let n = 0; ; n += 1) {
         const due = (n + at / agents.length) * everySeconds * 1000;
         if (due >= seconds * 1000) break;
-        await pause(Math.max(0, began + due - performance.now()));
-        const text = stamp().padEnd(textBytes, ".");
-        const isPost = tenths(n + at + 1, posts) > tenths(n + at, posts);
-        try {
-          await (isPost ? agent.post(text) : agent.write(text));
-          if (isPost) posted += 1;
-          else written += 1;
-          note(receipt, sinceStamp(text));
-        } catch {
-          failed += 1;
-        }
+        await pauseUntil(due);
+        if (away !== undefined && due >= away.from * 1000) {
+          await agents[at]?.close();
+          await pauseUntil(away.until * 1000);
+          agents[at] = await reopen(crew, at, end);
+          // The agent sends again from the moment that it is back.
+          const backAt = agents[at] === undefined ? away.until * 1000 : performance.now() - began;
+          [away, n] = [undefined, Math.floor(backAt / (everySeconds * 1000))];
+        } else await send(at, tenths(n + at + 1, posts) > tenths(n + at, posts));
       }
     }),
   );
   await pause(TAIL_MS);
-  return { posted, written, failed, received: [...received], receipt, shown };
+  return { posted, written, failed, received: [...received], receipt, shown, lastLateAt };
 }
 
 let crew: Crew | undefined;
-let agents: readonly Agent[] = [];
+let agents: (Agent | undefined)[] = [];
 
 answerParent(async (told: Told): Promise<unknown> => {
   if (told.kind === "open") {
     ({ crew } = told);
     agents = await open(told.crew);
-    for (const [at, agent] of agents.entries()) agent.listen((text) => onText(at, text));
+    for (const [at, agent] of agents.entries()) agent?.listen((text) => onText(at, text));
     return agents.length;
   }
   if (told.kind === "run") {
     if (crew === undefined) throw new Error("nobody is here yet");
-    return run(crew, agents, told.seconds);
+    return run(crew, agents, told.seconds, told.outage);
   }
-  await Promise.all(agents.map((agent) => agent.close()));
+  await Promise.all(agents.map(async (agent) => agent?.close()));
   return agents.length;
 });

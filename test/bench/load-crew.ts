@@ -26,9 +26,12 @@ export type Crew = {
   readonly stream: string;
 };
 
+/** Every second member of each of the `channels` is offline between these seconds of a run. */
+export type Outage = { readonly from: number; readonly until: number; readonly channels: number };
+
 export type Told =
   | { readonly kind: "open"; readonly crew: Crew }
-  | { readonly kind: "run"; readonly seconds: number }
+  | { readonly kind: "run"; readonly seconds: number; readonly outage?: Outage | undefined }
   | { readonly kind: "close" };
 
 /** The results of a run. Times are in milliseconds. */
@@ -36,6 +39,8 @@ export type Shift = {
   readonly posted: number;
   readonly written: number;
   readonly failed: number;
+  /** When the last message of a backlog arrived, from the start of the run. */
+  readonly lastLateAt: number;
   /** Messages received by each agent. */
   readonly received: readonly number[];
   /** From a send to its receipt. */

@@ -15,7 +15,7 @@ import { type TestSpace, startSpace } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";
 import { type SideName, pause } from "./jobs.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";
-import { type Crew, type Shift, actorOf } from "./load-crew.ts";
+import { type Crew, type Outage, type Shift, actorOf } from "./load-crew.ts";
 import { cpuTimeMs, peakMiB, residentMiB } from "./resident.ts";
 import { type Spread, countOf, merged, shareOf } from "./spread.ts";
 import { storeCreds } from "./world.ts";
@@ -135,13 +135,13 @@ function startMeter(name: string, pid: number): () => Usage {
 }
 
 type Crowd = {
-  readonly run: (seconds: number) => Promise<Shift[]>;
+  readonly run: (seconds: number, outage?: Outage) => Promise<Shift[]>;
   readonly pid: number | undefined;
   readonly end: () => Promise<void>;
 };
 
 /** Connects the agents. */
-async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promise<Crowd> {
+export async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promise<Crowd> {
   const creds = side === "ours" ? await mintAll(space, sizes) : [await storeCreds(space)];
   const each = Math.ceil(sizes.agents / sizes.processes);
   const children: ChildProcess[] = [];
@@ -172,9 +172,11 @@ async function crowd(space: TestSpace, side: SideName, sizes: LoadSizes): Promis
       };
       await ask(child, "open", { kind: "open", crew }, OPEN_MS);
     }
-    const run = (seconds: number): Promise<Shift[]> =>
+    const run = (seconds: number, outage?: Outage): Promise<Shift[]> =>
       Promise.all(
-        children.map((child) => ask(child, "run", { kind: "run", seconds }, (seconds + 60) * 1000) as Promise<Shift>),
+        children.map(
+          (child) => ask(child, "run", { kind: "run", seconds, outage }, (seconds + 60) * 1000) as Promise<Shift>,
+        ),
       );
     return { run, pid: children[0]?.pid, end };
   } catch (thrown) {

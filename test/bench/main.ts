@@ -17,6 +17,7 @@ import { type Report, TABLE_HEAD, tableRow } from "./line.ts";
 import { live } from "./live.ts";
 import { load } from "./load.ts";
 import { loadIdle } from "./load-idle.ts";
+import { loadRecovery } from "./load-recovery.ts";
 import { manager } from "./manager.ts";
 import { recovery } from "./recovery.ts";
 import { serving } from "./serving.ts";
@@ -38,6 +39,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   recovery,
   load,
   "load-idle": loadIdle,
+  "load-recovery": loadRecovery,
   manager,
   land,
   cli,

@@ -6,6 +6,8 @@
  * 2. The oldest page is released early if too much is waiting, so a backlog is copied at full speed.
  * 3. Posts that need no such delay, but arrive faster than they can be copied one by one, are collected for a moment.
  *    A batch costs the broker about the same whatever its size, so a stream of tiny ones would slow live delivery.
+ * 4. Posts wait longer while the broker is slow, because reports are then late too. Copying those posts for online
+ *    members would slow the broker further.
  */
 import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
 import { REPORT_INTERVAL_MS } from "../../../shared/protocol/chat/handled.ts";
@@ -16,6 +18,11 @@ export const COPY_DELAY_MS = REPORT_INTERVAL_MS + 500;
 const READ_INTERVAL_MS = 250;
 /** The time between reads while each one finds several posts (invariant 3). */
 export const COLLECT_MS = 25;
+/** How much later a report can be, as a multiple of the slowest recent read (invariant 4). */
+const READS_PER_REPORT = 4;
+const MAX_EXTRA_DELAY_MS = 10_000;
+/** A slow read counts half as much after this time. */
+const HALF_LIFE_MS = 10_000;
 const MAX_POSTS = 4000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
@@ -31,10 +38,14 @@ type DelayedPage = { readonly entries: readonly StoredEntry[]; readonly bytes: n
 /** `now` returns monotonic milliseconds. */
 export function delayPosts(posts: Posts, now: () => number): DelayedPosts {
   const pages: DelayedPage[] = [];
-  let [count, totalBytes, lastReadCount] = [0, 0, 0];
+  let [count, totalBytes, lastReadCount, slowestReadMs, lastReadAt] = [0, 0, 0, 0, now()];
   return {
     next: async (shouldDelay) => {
+      const readAt = now();
       const entries = await posts.next();
+      slowestReadMs = Math.max(now() - readAt, slowestReadMs * 2 ** ((lastReadAt - readAt) / HALF_LIFE_MS));
+      lastReadAt = readAt;
+      const extraMs = Math.min(MAX_EXTRA_DELAY_MS, slowestReadMs * READS_PER_REPORT);
       lastReadCount = entries.length;
       if (entries.length > 0) {
         const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
@@ -44,7 +55,7 @@ export function delayPosts(posts: Posts, now: () => number): DelayedPosts {
       }
       const due: StoredEntry[] = [];
       for (let [page] = pages; page !== undefined; [page] = pages) {
-        if (shouldDelay && page.dueAt > now() && count <= MAX_POSTS && totalBytes <= MAX_BYTES) break;
+        if (shouldDelay && page.dueAt + extraMs > now() && count <= MAX_POSTS && totalBytes <= MAX_BYTES) break;
         pages.shift();
         count -= page.entries.length;
         totalBytes -= page.bytes;

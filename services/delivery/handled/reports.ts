@@ -20,8 +20,13 @@ export type HandledReports = {
   readonly isBusy: () => boolean;
 };
 
-/** A report is retained for one to two periods. The limits below apply to each period. */
+/** The limits below apply to each period. The last two periods decide whether the space is busy. */
 const PERIOD_MS = 10_000;
+/**
+ * Older periods are kept too, as far as they fit in the limits of one. A writer that has fallen behind would otherwise
+ * copy every post for every member, and so fall further behind.
+ */
+const MAX_PERIODS = 12;
 export const BUSY_MEMBERS = 32;
 export const BUSY_KEYS = 1000;
 const MAX_MEMBER_BYTES = 256 * 1024;
@@ -39,13 +44,20 @@ const emptyPeriod = (): Period => ({ bytesByMember: new Map(), membersByKey: new
 
 /** `now` returns monotonic milliseconds. */
 export function createHandledReports(now: () => number): HandledReports {
-  let [current, previous] = [emptyPeriod(), emptyPeriod()];
+  let current = emptyPeriod();
+  /** Newest first, starting with `current`. */
+  let periods = [current];
   let startedAt = now();
   const expire = (): void => {
     const age = now() - startedAt;
     if (age < PERIOD_MS) return;
-    previous = age < 2 * PERIOD_MS ? current : emptyPeriod();
+    const skipped = Array.from({ length: Math.min(MAX_PERIODS, Math.floor(age / PERIOD_MS) - 1) }, emptyPeriod);
     current = emptyPeriod();
+    let [bytes, keys] = [0, 0];
+    periods = [current, ...skipped, ...periods].slice(0, MAX_PERIODS).filter((period, index) => {
+      [bytes, keys] = [bytes + period.bytes, keys + period.keys];
+      return index < 2 || (bytes <= MAX_BYTES && keys <= MAX_KEYS);
+    });
     startedAt += age - (age % PERIOD_MS);
   };
   return {
@@ -61,12 +73,12 @@ export function createHandledReports(now: () => number): HandledReports {
         current.keys += 1;
       }
     },
-    has: (lifecycle, key) => [current, previous].some(({ membersByKey }) => membersByKey.get(key)?.has(lifecycle)),
+    has: (lifecycle, key) => periods.some(({ membersByKey }) => membersByKey.get(key)?.has(lifecycle)),
     isBusy: () => {
       expire();
-      return [current, previous].some(
-        ({ bytesByMember, keys }) => bytesByMember.size >= BUSY_MEMBERS && keys >= BUSY_KEYS,
-      );
+      return periods
+        .slice(0, 2)
+        .some(({ bytesByMember, keys }) => bytesByMember.size >= BUSY_MEMBERS && keys >= BUSY_KEYS);
     },
   };
 }

@@ -181,7 +181,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     maxOutstanding: options.maxOutstanding,
     freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),
     isUp: options.isUp,
-    hasBacklog: () => backlog > 0,
+    backlog: () => backlog,
     onMessage: receive,
     onState: options.onState,
     onLost: (count) => events.count("pullsLost", count),

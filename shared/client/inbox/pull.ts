@@ -15,12 +15,14 @@
  * 6. Each connection uses new reply subjects. A disconnect destroys the import's reply mappings but not the waiting
  *    pulls. Resubscribing to the old subjects would make those pulls look alive, and their messages would be lost until
  *    the ack wait ends.
+ * 7. A backlog that is larger than the window is read more slowly while the broker is slow (`pacing.ts`).
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { TransientMap } from "../../async/transient-map.ts";
 import { timerDelay } from "../../async/wait.ts";
 import { statusOf } from "../headers.ts";
+import { createPacer } from "./pacing.ts";
 
 /** Whether a JetStream consumer answers pull requests. `missing` means that it does not. */
 export type PullState = "unknown" | "ok" | "missing";
@@ -35,8 +37,8 @@ export type PullOptions = {
   readonly maxOutstanding: number;
   /** How many more messages the reader can hold. */
   readonly freeCapacity: () => number;
-  /** Whether more messages were waiting behind the last delivery. */
-  readonly hasBacklog: () => boolean;
+  /** How many messages were waiting behind the last delivery. */
+  readonly backlog: () => number;
   readonly isUp: () => boolean;
   /** Returns the backlog size if the message was a duplicate, and otherwise `undefined`. */
   readonly onMessage: (message: Msg) => number | undefined;
@@ -88,6 +90,10 @@ export function createPullLoop(options: PullOptions): PullLoop {
   let stopping = false;
   let lastMessageAt = Number.NEGATIVE_INFINITY;
   let resumeTimer: NodeJS.Timeout | undefined;
+  let resumeAt = 0;
+
+  const pacer = createPacer(() => nc.flush());
+  const isCatchingUp = (): boolean => options.backlog() > options.maxOutstanding;
 
   let generation = 0;
   let subscription: Subscription | undefined;
@@ -125,7 +131,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
     sendPulls();
   };
   const pause = (ms: number): void => {
+    if (resumeTimer !== undefined && resumeAt >= now() + ms) return;
     clearTimeout(resumeTimer);
+    resumeAt = now() + ms;
     resumeTimer = setTimeout(resume, ms).unref();
   };
   const onNoResponders = (): void => {
@@ -143,7 +151,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
   const growWindow = (): void => {
     const isFrequent = now() - lastMessageAt < SPARSE_MS;
     lastMessageAt = now();
-    if ((isFrequent && window < STEADY_WINDOW) || options.hasBacklog())
+    if ((isFrequent && window < STEADY_WINDOW) || options.backlog() > 0)
       window = Math.min(options.maxOutstanding, window * 2);
   };
 
@@ -154,6 +162,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
     const want = Math.min(window, options.freeCapacity());
     while (outstanding.size < want) {
       pullNumber += 1;
+      if (isCatchingUp()) pacer.onPull(pullNumber);
       outstanding.set(pullNumber, now() + options.expiresMs + GRACE_MS);
       options.pull(`${options.replyPrefix}${generation}.${pullNumber}`);
     }
@@ -172,6 +181,8 @@ export function createPullLoop(options: PullOptions): PullLoop {
       const backlog = options.onMessage(message);
       if (backlog === undefined) growWindow();
       else throttle(backlog);
+      const pauseMs = oldest === undefined ? 0 : pacer.onAnswer(oldest);
+      if (pauseMs > 0 && isCatchingUp()) pause(pauseMs);
     }
     sendPulls();
   };
@@ -198,6 +209,8 @@ export function createPullLoop(options: PullOptions): PullLoop {
       lost += 1;
     }
     if (lost > 0 && options.isUp()) {
+      // The broker may be overloaded, and still hold those pulls.
+      window = 1;
       options.onLost(lost);
       void countUnanswered();
     }

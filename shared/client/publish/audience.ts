@@ -8,8 +8,11 @@
  * 3. On a cache miss the send's result waits at most `WAIT_MS`. After one such wait runs out, no send waits again
  *    until the delivery service has answered in time.
  * 4. Lookups for sends are limited in rate and concurrency, and pause after a failure.
+ * 5. The pause grows while lookups time out. Each call costs the broker a scan of all unanswered JetStream requests, so
+ *    hundreds of sessions that kept asking an overloaded broker would keep it overloaded.
  */
 import { LRUCache } from "lru-cache";
+import { backoffDelay } from "../../async/backoff.ts";
 import { isCode } from "../../broker/errors.ts";
 import { ReadCommand } from "../../grants/commands.ts";
 import { Audience, AudienceReason, type Destination, RecipientsArgs } from "../../protocol/api/recipients-shapes.ts";
@@ -31,6 +34,7 @@ const REFRESH_AHEAD_MS = 1000;
 const WAIT_MS = 250;
 const DEADLINE_MS = 1500;
 const FAILURE_PAUSE_MS = 1000;
+const TIMEOUT_BACKOFF = { baseMs: 8000, capMs: 60_000, jitter: 0.5 };
 /** A long pause, because the broker logs every denied request and only a renewed credential changes the result. */
 const DENIED_PAUSE_MS = 600_000;
 const MAX_DESTINATIONS = 1024;
@@ -50,6 +54,7 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
   let pause = { until: -Infinity, audience: UNAVAILABLE };
   let budget = { until: -Infinity, left: 0 };
   let isSlow = false;
+  let timeouts = 0;
 
   const lookUp = async (destination: Destination): Promise<Audience> => {
     const startedAt = now();
@@ -64,11 +69,14 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
         refreshAt: expiresAt - Math.max(REFRESH_AHEAD_MS, ttlMs / 5),
       });
       isSlow = now() - startedAt > WAIT_MS;
+      if (!isSlow) timeouts = 0;
       return audience;
     } catch (error) {
+      timeouts = isCode(error, ErrorCode.DeadlineExceeded) ? timeouts + 1 : 0;
+      const pauseMs = timeouts < 2 ? FAILURE_PAUSE_MS : backoffDelay(TIMEOUT_BACKOFF, timeouts - 2, Math.random);
       pause = isCode(error, ErrorCode.PermissionDenied)
         ? { until: now() + DENIED_PAUSE_MS, audience: NOT_PERMITTED }
-        : { until: now() + FAILURE_PAUSE_MS, audience: UNAVAILABLE };
+        : { until: now() + pauseMs, audience: UNAVAILABLE };
       return pause.audience;
     }
   };

@@ -52,6 +52,25 @@ test("a silent service delays one result, and gets a bounded number of requests"
   expect(call).toHaveBeenCalledTimes(8);
 });
 
+test("lookups that keep timing out become rare, and return to normal after an answer", async () => {
+  const { call, forSend } = setUp();
+  const callsIn = async (seconds) => {
+    call.mockClear();
+    for (let second = 0; second < seconds; second += 1) {
+      await forSend(channel("a"));
+      await vi.advanceTimersByTimeAsync(1000);
+    }
+    return call.mock.calls.length;
+  };
+  call.mockRejectedValue(new CotalError(ErrorCode.Unavailable, "no responders"));
+  expect(await callsIn(60)).toBe(60);
+  call.mockRejectedValue(new CotalError(ErrorCode.DeadlineExceeded, "no reply"));
+  expect(await callsIn(60)).toBeLessThanOrEqual(6);
+  call.mockResolvedValue(reply("online"));
+  await callsIn(61);
+  expect(await callsIn(60)).toBe(15);
+});
+
 test("sending to many destinations does not cost a lookup each", async () => {
   const { call, forSend } = setUp();
   for (let index = 0; index < 500; index += 1) await forSend(channel(`c${index}`));

@@ -1,6 +1,7 @@
 /** Pull frequency with a fake durable and clock. */
 import type { Msg, MsgCallback, NatsConnection } from "@nats-io/transport-node";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { createPacer } from "../../../shared/client/inbox/pacing.ts";
 import { createPullLoop } from "../../../shared/client/inbox/pull.ts";
 
 const LEAD = "_INBOX.pull.";
@@ -42,7 +43,7 @@ function durable(isNew: boolean) {
     expiresMs: 2000,
     maxOutstanding: 48,
     freeCapacity: () => 256,
-    hasBacklog: () => waiting > 0,
+    backlog: () => waiting,
     isUp: () => true,
     onMessage: () => (isNew ? undefined : waiting),
     onState: () => undefined,
@@ -80,4 +81,34 @@ test("delivers new messages immediately", async () => {
   const one = durable(true);
   await whileTheyCome(one);
   expect([one.moments.size, one.taken()]).toEqual([500, 500]);
+});
+
+/** The pauses after pulls that take these times. A pull that takes `undefined` is lost. */
+async function pausesAfter(pingMs, times) {
+  let waited = 0;
+  const pong = Promise.withResolvers();
+  const pacer = createPacer(
+    () => pong.promise,
+    () => waited,
+    () => 1,
+  );
+  const pauses = [];
+  for (const [index, ms] of times.entries()) {
+    pacer.onPull(2 * index);
+    waited += pingMs;
+    pong.resolve();
+    await vi.advanceTimersByTimeAsync(0);
+    waited += (ms ?? 4000) - pingMs;
+    pauses.push(pacer.onAnswer(2 * index + (ms === undefined ? 1 : 0)));
+  }
+  return pauses;
+}
+
+test.each([
+  { broker: "an overloaded broker", pingMs: 1, times: [151, 151, 9000, 9000, 1], pauses: [0, 3000, 3000, 10_000, 0] },
+  { broker: "a broker that stalls once", pingMs: 1, times: [1, 2000, 1], pauses: [0, 0, 0] },
+  { broker: "a distant broker", pingMs: 600, times: [610, 620, 640], pauses: [0, 0, 0] },
+  { broker: "a broker that loses pulls", pingMs: 1, times: [undefined, undefined], pauses: [0, 0] },
+])("a backlog on $broker is read with the pauses $pauses", async ({ pingMs, times, pauses }) => {
+  expect(await pausesAfter(pingMs, times)).toEqual(pauses);
 });

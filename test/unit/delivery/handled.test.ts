@@ -37,6 +37,51 @@ test("a space is busy only while many members report", () => {
   expect(reports.isBusy()).toBe(false);
 });
 
+test("a writer that is behind still finds a report, for up to two minutes", () => {
+  let time = 0;
+  const reports = createHandledReports(() => time);
+  reports.add("member", encodeJson(["post"]));
+  const hasAt = (ms) => {
+    time = ms;
+    reports.isBusy();
+    return reports.has("member", "post");
+  };
+  expect([25_000, 60_000, 119_000, 120_000].map(hasAt)).toEqual([true, true, true, false]);
+});
+
+test("older reports make room for newer ones", () => {
+  let time = 0;
+  const reports = createHandledReports(() => time);
+  const keys = encodeJson(Array.from({ length: 10_000 }, (_, n) => `${n}`));
+  for (const period of [0, 1, 2]) {
+    time = period * 10_000;
+    for (let n = 0; n < 13; n += 1) reports.add(`m${period}.${n}`, keys);
+  }
+  time = 30_000;
+  reports.isBusy();
+  expect(["m0.0", "m1.0", "m2.0"].map((member) => reports.has(member, "1"))).toEqual([false, false, true]);
+});
+
+test("posts wait longer after a slow read, and as usual once the broker has recovered", async () => {
+  let [time, readMs, isWaiting] = [0, 1000, false];
+  const read = async () => {
+    time += readMs;
+    return isWaiting ? [] : [{ seq: 1, subject: "", timeMs: 0, headers: undefined, data: new Uint8Array() }];
+  };
+  const posts = delayPosts({ next: read, hasBacklog: () => false }, () => time);
+  const delayOfOnePost = async () => {
+    isWaiting = false;
+    await posts.next(true);
+    const readAt = time;
+    [isWaiting, readMs] = [true, 0];
+    while ((await posts.next(true)).length === 0) time += 100;
+    return time - readAt;
+  };
+  expect(await delayOfOnePost()).toBeGreaterThan(2 * COPY_DELAY_MS);
+  time += 120_000;
+  expect(await delayOfOnePost()).toBeLessThanOrEqual(COPY_DELAY_MS + 100);
+});
+
 test("posts are released in order when they are due, too large or no longer delayed", async () => {
   let [time, seq, bytes] = [0, 0, 1];
   const read = async () => [
