@@ -50,8 +50,14 @@ export async function storage(report: Report): Promise<void> {
   const before = await storedBytes(nc);
   let [started, failed] = [0, 0];
   const finishNext = async (): Promise<void> => {
-    const run = await space.finish((started += 1) % 10 === 0 ? LARGE_RUN : SMALL_RUN).catch(() => undefined);
-    if (run?.state !== "completed") failed += 1;
+    const problem = await space.finish((started += 1) % 10 === 0 ? LARGE_RUN : SMALL_RUN).then(
+      ({ state, error }) => (state === "completed" ? undefined : `${state}: ${error?.message}`),
+      (thrown: unknown) => String(thrown),
+    );
+    if (problem !== undefined) {
+      failed += 1;
+      process.stderr.write(`A run was not seen to complete: ${problem}\n`);
+    }
     space.calls.length = 0;
   };
   for (const runs of [RUNS / 10, RUNS]) {
