@@ -34,7 +34,7 @@ const REFRESH_AHEAD_MS = 1000;
 const WAIT_MS = 250;
 const DEADLINE_MS = 1500;
 const FAILURE_PAUSE_MS = 1000;
-const TIMEOUT_BACKOFF = { baseMs: 8000, capMs: 60_000, jitter: 0.5 };
+const TIMEOUT_BACKOFF = { baseMs: 8000, capMs: 15_000, jitter: 0.5 };
 /** A long pause, because the broker logs every denied request and only a renewed credential changes the result. */
 const DENIED_PAUSE_MS = 600_000;
 const MAX_DESTINATIONS = 1024;
@@ -54,7 +54,7 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
   let pause = { until: -Infinity, audience: UNAVAILABLE };
   let budget = { until: -Infinity, left: 0 };
   let isSlow = false;
-  let timeouts = 0;
+  let [timeouts, lastTimeoutAt] = [0, -Infinity];
 
   const lookUp = async (destination: Destination): Promise<Audience> => {
     const startedAt = now();
@@ -72,7 +72,9 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
       if (!isSlow) timeouts = 0;
       return audience;
     } catch (error) {
-      timeouts = isCode(error, ErrorCode.DeadlineExceeded) ? timeouts + 1 : 0;
+      if (!isCode(error, ErrorCode.DeadlineExceeded)) timeouts = 0;
+      // Lookups that overlap time out for the same reason, and count as one.
+      else if (startedAt >= lastTimeoutAt) [timeouts, lastTimeoutAt] = [timeouts + 1, now()];
       const pauseMs = timeouts < 2 ? FAILURE_PAUSE_MS : backoffDelay(TIMEOUT_BACKOFF, timeouts - 2, Math.random);
       pause = isCode(error, ErrorCode.PermissionDenied)
         ? { until: now() + DENIED_PAUSE_MS, audience: NOT_PERMITTED }

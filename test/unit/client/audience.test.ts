@@ -65,10 +65,24 @@ test("lookups that keep timing out become rare, and return to normal after an an
   call.mockRejectedValue(new CotalError(ErrorCode.Unavailable, "no responders"));
   expect(await callsIn(60)).toBe(60);
   call.mockRejectedValue(new CotalError(ErrorCode.DeadlineExceeded, "no reply"));
-  expect(await callsIn(60)).toBeLessThanOrEqual(6);
+  expect(await callsIn(60)).toBeLessThanOrEqual(10);
   call.mockResolvedValue(reply("online"));
-  await callsIn(61);
+  await callsIn(20);
   expect(await callsIn(60)).toBe(15);
+});
+
+test("one stall pauses lookups only briefly, however many of them time out in it", async () => {
+  const { call, forSend } = setUp();
+  const stall = Promise.withResolvers();
+  call.mockReturnValue(stall.promise);
+  for (const name of ["a", "b", "c", "d"]) void forSend(channel(name));
+  await vi.advanceTimersByTimeAsync(1500);
+  stall.reject(new CotalError(ErrorCode.DeadlineExceeded, "no reply"));
+  call.mockResolvedValue(reply("online"));
+  await vi.advanceTimersByTimeAsync(1000);
+  await forSend(channel("a"));
+  await vi.advanceTimersByTimeAsync(0);
+  expect(forSend(channel("a"))).toEqual({ state: "online" });
 });
 
 test("sending to many destinations does not cost a lookup each", async () => {
