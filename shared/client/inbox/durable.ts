@@ -182,6 +182,8 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),
     isUp: options.isUp,
     backlog: () => backlog,
+    // New posts arrive live, but a new direct message or role request would wait behind the backlog.
+    isPaced: rail === "durable",
     onMessage: receive,
     onState: options.onState,
     onLost: (count) => events.count("pullsLost", count),

@@ -15,7 +15,7 @@
  * 6. Each connection uses new reply subjects. A disconnect destroys the import's reply mappings but not the waiting
  *    pulls. Resubscribing to the old subjects would make those pulls look alive, and their messages would be lost until
  *    the ack wait ends.
- * 7. A backlog that is larger than the window is read more slowly while the broker is slow (`pacing.ts`).
+ * 7. With `isPaced`, a large backlog is read more slowly while the broker is slow (`pacing.ts`).
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
@@ -39,6 +39,8 @@ export type PullOptions = {
   readonly freeCapacity: () => number;
   /** How many messages were waiting behind the last delivery. */
   readonly backlog: () => number;
+  /** Whether a large backlog yields to other traffic (invariant 7). */
+  readonly isPaced?: boolean;
   readonly isUp: () => boolean;
   /** Returns the backlog size if the message was a duplicate, and otherwise `undefined`. */
   readonly onMessage: (message: Msg) => number | undefined;
@@ -67,6 +69,7 @@ export type PullLoop = {
 const GRACE_MS = 2000;
 /** The window grows beyond this only while messages are waiting (invariant 3). */
 const STEADY_WINDOW = 4;
+const PACED_BACKLOG = 48;
 const RETRY_MS = 250;
 /** No-responders replies must persist this long, because a leader change also causes them. */
 const MISSING_AFTER_MS = 1500;
@@ -93,7 +96,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
   let resumeAt = 0;
 
   const pacer = createPacer(() => nc.flush());
-  const isCatchingUp = (): boolean => options.backlog() > options.maxOutstanding;
+  const isCatchingUp = (): boolean => options.isPaced === true && options.backlog() > PACED_BACKLOG;
 
   let generation = 0;
   let subscription: Subscription | undefined;
