@@ -1,6 +1,7 @@
 /** Pull frequency with a fake durable and clock. */
+import { performance } from "node:perf_hooks";
 import type { Msg, MsgCallback, NatsConnection } from "@nats-io/transport-node";
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { createPacer } from "../../../shared/client/inbox/pacing.ts";
 import { createPullLoop } from "../../../shared/client/inbox/pull.ts";
 
@@ -11,9 +12,9 @@ const EVERY_MS = 20;
 beforeEach(() => vi.useFakeTimers());
 afterEach(() => vi.useRealTimers());
 
-/** A durable that answers each pull at once while it has something, and the loop that reads it. */
-function durable(isNew: boolean) {
-  let [waiting, out, taken] = [0, 0, 0];
+/** A durable that answers each pull after `delayMs` while it has something, and the loop that reads it. */
+function durable(isNew: boolean, { backlog = 0, delayMs = 0, isPaced = false } = {}) {
+  let [waiting, out, taken] = [backlog, 0, 0];
   /** The times of all fetches. */
   const moments = new Set<number>();
   let tell: MsgCallback<Msg> = () => undefined;
@@ -36,9 +37,14 @@ function durable(isNew: boolean) {
   const loop = createPullLoop({
     nc,
     pull: () => {
-      out += 1;
-      queueMicrotask(serve);
+      const arrive = (): void => {
+        out += 1;
+        queueMicrotask(serve);
+      };
+      if (delayMs === 0) arrive();
+      else setTimeout(arrive, delayMs);
     },
+    isPaced,
     replyPrefix: LEAD,
     expiresMs: 2000,
     maxOutstanding: 48,
@@ -81,6 +87,21 @@ test("delivers new messages immediately", async () => {
   const one = durable(true);
   await whileTheyCome(one);
   expect([one.moments.size, one.taken()]).toEqual([500, 500]);
+});
+
+test.each([
+  { delayMs: 40, isPaced: true, isRead: true },
+  { delayMs: 200, isPaced: true, isRead: false },
+  { delayMs: 200, isPaced: false, isRead: true },
+])("with pulls of $delayMs ms and pacing $isPaced, a backlog is read in 10 s: $isRead", async ({ isRead, ...rest }) => {
+  const idle = vi.spyOn(performance, "eventLoopUtilization");
+  idle.mockImplementation(() => ({ idle: Date.now(), active: 0, utilization: 0 }));
+  onTestFinished(() => idle.mockRestore());
+  const one = durable(true, { backlog: 1000, ...rest });
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(one.taken() === 1000).toBe(isRead);
+  await vi.advanceTimersByTimeAsync(200_000);
+  expect(one.taken()).toBe(1000);
 });
 
 /** The pauses after pulls that take these times. A pull that takes `undefined` is lost. */
