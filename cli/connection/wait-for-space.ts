@@ -34,6 +34,13 @@ export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Pr
   await retry(() => assertLocalDaemonsServe(target, [daemon]), { timeoutMs: USUAL_WAIT_MS });
 }
 
+/** A daemon serves a space a moment before it has registered there. Until then, `describe` is unavailable. */
+export function retryWhileRegistering<T>(target: Target, daemon: DaemonName, read: () => Promise<T>): Promise<T> {
+  const plane = runningPlane(target.state);
+  const isLaunched = plane?.server === target.server && plane.daemons?.includes(daemon) === true;
+  return isLaunched ? retry(read, { timeoutMs: USUAL_WAIT_MS }) : read();
+}
+
 async function assertLocalDaemonsServe(
   { state, space }: Target,
   daemons: ReturnType<typeof daemonsFor>,

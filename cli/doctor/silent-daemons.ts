@@ -9,7 +9,7 @@ import { DAEMONS, type DaemonName } from "../../shared/trust/daemons.ts";
 import { containerAdvice, deploymentOf, deploysDaemon } from "../../shared/trust/deployment.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
-import { waitForLocalDaemon } from "../connection/wait-for-space.ts";
+import { retryWhileRegistering, waitForLocalDaemon } from "../connection/wait-for-space.ts";
 import { toDisplayError } from "../output/system-errors.ts";
 import { isExchangeError } from "../../shared/client/auth/exchange.ts";
 
@@ -46,7 +46,7 @@ export async function withDaemon<T>(
 ): Promise<T | undefined> {
   await waitForLocalDaemon(target, daemon);
   try {
-    return await check();
+    return await retryWhileRegistering(target, daemon, check);
   } catch (thrown) {
     if (!isSilence(thrown)) throw thrown;
     if (await isUsed(target, client, daemon)) throw silentError(target, daemon);
