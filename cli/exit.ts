@@ -5,7 +5,7 @@ import {
   ErrorCode,
   Outcome,
   toCotalError,
-} from "../shared/protocol/base/errors.ts";
+} from "../shared/core/contract/errors.ts";
 
 /** `Refused`: any error that has no other exit code. `Findings`: the command found problems or unfinished work. */
 export const Exit = { Done: 0, Refused: 1, Usage: 2, Unreachable: 3, TimedOut: 4, Findings: 5 } as const;

@@ -1,8 +1,8 @@
 /** Parsers for JSON and duration options. */
-import { readStdinText, readTextFile } from "../shared/files/text.ts";
-import { inexactNumberOffset } from "../shared/protocol/base/exact-json.ts";
+import { readStdinText, readTextFile } from "../shared/core/text-file.ts";
+import { inexactNumberOffset } from "../shared/core/contract/exact-json.ts";
 import { UsageError } from "./exit.ts";
-import { parseDuration } from "../shared/language/library/duration.ts";
+import { parseDuration } from "../shared/workflows/language/library/duration.ts";
 
 const FROM_FILE = "@";
 const FROM_INPUT = "-";

@@ -3,7 +3,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { basename, delimiter, dirname, join, resolve } from "node:path";
 import { ancestors } from "../launcher/project.ts";
 import { readIfThere } from "../launcher/state-folder.ts";
-import { parseJson } from "../shared/protocol/base/json.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
 
 type Start = { readonly script?: string | undefined; readonly path?: string | undefined };
 

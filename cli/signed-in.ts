@@ -7,7 +7,7 @@
  */
 import { spaceOfDirectory } from "../launcher/project-spaces.ts";
 import { defaultState } from "../launcher/state-folder.ts";
-import type { UserCredentials } from "../shared/client/auth/identity.ts";
+import type { UserCredentials } from "../shared/identity/client/identity.ts";
 import { exchangeUrl, readLogin } from "./auth/login-file.ts";
 import { userCredentials } from "./auth/sign-in.ts";
 import { DEFAULT_SPACE } from "./connection/target.ts";

@@ -1,5 +1,5 @@
 /** Entry point of the detached launcher that `startInBackground` spawns. */
-import { toCotalError } from "../shared/protocol/base/errors.ts";
+import { toCotalError } from "../shared/core/contract/errors.ts";
 import type { BackgroundOptions, LauncherMessage } from "./background.ts";
 import { openLogFile } from "./log-file.ts";
 import { runPlane } from "./run-plane.ts";

@@ -5,8 +5,8 @@
  */
 import { spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { CotalError, ErrorCode, isErrorCode } from "../shared/protocol/base/errors.ts";
-import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
+import { CotalError, ErrorCode, isErrorCode } from "../shared/core/contract/errors.ts";
+import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 import { childEnv } from "./child-env.ts";
 import type { PlaneEvent, PlaneInfo, Report } from "./events.ts";
 import { programPath } from "./program-path.ts";

@@ -5,8 +5,8 @@ import { createRequire } from "node:module";
 import { homedir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { promisify } from "node:util";
-import { assertBrokerVersion, compareVersions } from "../shared/broker/connection/minimum-version.ts";
-import { CotalError, ErrorCode, Outcome } from "../shared/protocol/base/errors.ts";
+import { assertBrokerVersion, compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
+import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
 
 export type BrokerBinary = { readonly path: string; readonly from: "NATS_SERVER_BIN" | "PATH" | "installed" | "npm" };
 type Env = Readonly<Record<string, string | undefined>>;

@@ -4,8 +4,8 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { fetchBounded } from "../shared/http/fetch.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../shared/protocol/base/errors.ts";
+import { fetchBounded } from "../shared/core/fetch.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../shared/core/contract/errors.ts";
 import { brokerVersion } from "./broker-binary.ts";
 
 /** The release that CI tests. */

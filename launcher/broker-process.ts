@@ -7,7 +7,7 @@
 import { spawn } from "node:child_process";
 import { connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CotalError, ErrorCode, Outcome } from "../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
 import { type Child, trackChild, describeChildExit } from "./child.ts";
 import { lastLines } from "./log-file.ts";
 

@@ -1,7 +1,7 @@
 /** Builds the environment of child processes. Secrets are passed as file paths, never as values. */
 import { join } from "node:path";
-import { timingsEnv } from "../shared/async/timings.ts";
-import { LIFETIME_LIMIT } from "../shared/trust/lifetimes.ts";
+import { timingsEnv } from "../shared/core/async/timings.ts";
+import { LIFETIME_LIMIT } from "../shared/core/keys/lifetimes.ts";
 
 const CACHE = join(import.meta.dirname, "..", "node_modules", ".cache", "cotal");
 

@@ -7,9 +7,9 @@
  * 3. `end` resolves only after the process has exited.
  */
 import type { ChildProcess } from "node:child_process";
-import { withTimeout } from "../shared/async/wait.ts";
-import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
-import { type ProcessIdentity, identify } from "../shared/daemon/process-identity.ts";
+import { withTimeout } from "../shared/core/async/wait.ts";
+import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
+import { type ProcessIdentity, identify } from "../shared/daemon/process/process-identity.ts";
 
 export type ChildExit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 

@@ -6,12 +6,17 @@
  * 2. `stopPlane` resolves only after every recorded process has exited.
  */
 import { existsSync } from "node:fs";
-import { OPTIONAL_DAEMONS, daemonsFor } from "../shared/trust/daemons.ts";
-import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
+import { OPTIONAL_DAEMONS, daemonsFor } from "../shared/identity/keys/daemons.ts";
+import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
 import { sendsNatsGreeting } from "./broker-process.ts";
 import { isLocked } from "./lock.ts";
 import { type ChildRecord, type PlaneRecord, liveChildren, readPlane, removePlane } from "./plane-record.ts";
-import { terminateProcess, isAlive, signalProcess, waitForProcessExit } from "../shared/daemon/process-identity.ts";
+import {
+  terminateProcess,
+  isAlive,
+  signalProcess,
+  waitForProcessExit,
+} from "../shared/daemon/process/process-identity.ts";
 import { type HealthCheck, failingChecks } from "./readyz.ts";
 import { LOOPBACK, planePaths } from "./state-folder.ts";
 import { stopRemainingAgents } from "./managed-agents.ts";

@@ -7,7 +7,7 @@
  *   buffers fragment the heap. Other allocators ignore the variable. The workflow host and the serving gateway keep
  *   glibc's default of 128 KiB, because each of their many small socket reads would map and unmap a buffer.
  */
-import { DAEMONS, type DaemonName } from "../shared/trust/daemons.ts";
+import { DAEMONS, type DaemonName } from "../shared/identity/keys/daemons.ts";
 
 export type DaemonMemory = {
   readonly flags: readonly string[];

@@ -3,11 +3,11 @@
  * launcher does.
  */
 import { type ChildProcess, spawn } from "node:child_process";
-import { parseJson } from "../shared/protocol/base/json.ts";
-import type { DaemonName } from "../shared/trust/daemons.ts";
-import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
-import { EXIT_CODES, type ExitCode } from "../shared/daemon/exit-codes.ts";
-import type { DaemonEvent } from "../shared/daemon/host.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
+import type { DaemonName } from "../shared/identity/keys/daemons.ts";
+import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
+import { EXIT_CODES, type ExitCode } from "../shared/daemon/process/exit-codes.ts";
+import type { DaemonEvent } from "../shared/daemon/process/host.ts";
 import { type Child, type ChildExit, type StartupDelay, trackChild, describeChildExit } from "./child.ts";
 import { childEnv } from "./child-env.ts";
 import { daemonMemory } from "./daemon-memory.ts";

@@ -1,5 +1,5 @@
 /** The launcher's progress events. The CLI formats them. */
-import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
+import type { AuthMode } from "../shared/core/contract/space-settings.ts";
 
 export type PlaneEvent =
   /** A start-up step finished. */

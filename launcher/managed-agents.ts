@@ -3,8 +3,8 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { killLeftovers } from "../services/manager/runner/descendants.ts";
-import { ProcessIdentity, terminateProcess } from "../shared/daemon/process-identity.ts";
-import { parseJson } from "../shared/protocol/base/json.ts";
+import { ProcessIdentity, terminateProcess } from "../shared/daemon/process/process-identity.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
 import { knownSpaces, planePaths, readIfThere } from "./state-folder.ts";
 
 /** The launcher drops all other `COTAL_MANAGER_*` variables. */

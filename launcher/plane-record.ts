@@ -6,10 +6,10 @@
  */
 import { rmSync } from "node:fs";
 import { z } from "zod";
-import { parseJson } from "../shared/protocol/base/json.ts";
-import { AuthMode } from "../shared/protocol/chat/space-settings.ts";
-import { writePrivate } from "../shared/trust/folder.ts";
-import { ProcessIdentity, isAlive } from "../shared/daemon/process-identity.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
+import { AuthMode } from "../shared/core/contract/space-settings.ts";
+import { writePrivate } from "../shared/identity/keys/folder.ts";
+import { ProcessIdentity, isAlive } from "../shared/daemon/process/process-identity.ts";
 import { ManagerStart } from "./manager-start.ts";
 import { planePaths, readIfThere } from "./state-folder.ts";
 

@@ -4,11 +4,11 @@
  * A state directory keeps its original auth mode. The modes store data in different places, so switching would look
  * like data loss, and a flag must never turn authentication off.
  */
-import { type DaemonName, daemonVariable } from "../shared/trust/daemons.ts";
-import { ErrorCode, notExecuted } from "../shared/protocol/base/errors.ts";
-import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
-import { trustPaths } from "../shared/trust/folder.ts";
-import { storedAuthMode } from "../shared/trust/space-file.ts";
+import { type DaemonName, daemonVariable } from "../shared/identity/keys/daemons.ts";
+import { ErrorCode, notExecuted } from "../shared/core/contract/errors.ts";
+import type { AuthMode } from "../shared/core/contract/space-settings.ts";
+import { trustPaths } from "../shared/identity/keys/folder.ts";
+import { storedAuthMode } from "../shared/identity/keys/space-file.ts";
 import { DEFAULT_PORT, knownSpaces, planePaths, readSavedSettings } from "./state-folder.ts";
 
 export type RequestedPlaneSettings = { readonly port?: number | undefined; readonly auth?: AuthMode | undefined };

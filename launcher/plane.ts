@@ -11,12 +11,12 @@
  * 4. Only the trust program reads keys; the launcher never does.
  */
 import { join } from "node:path";
-import { DAEMONS, type DaemonName, daemonsFor } from "../shared/trust/daemons.ts";
-import { compareVersions } from "../shared/broker/connection/minimum-version.ts";
-import { CotalError, ErrorCode, Outcome } from "../shared/protocol/base/errors.ts";
-import type { AuthMode } from "../shared/protocol/chat/space-settings.ts";
-import { spaceToken } from "../shared/protocol/base/subjects.ts";
-import { storedAuthMode } from "../shared/trust/space-file.ts";
+import { DAEMONS, type DaemonName, daemonsFor } from "../shared/identity/keys/daemons.ts";
+import { compareVersions } from "../shared/core/broker/connection/minimum-version.ts";
+import { CotalError, ErrorCode, Outcome } from "../shared/core/contract/errors.ts";
+import type { AuthMode } from "../shared/core/contract/space-settings.ts";
+import { spaceToken } from "../shared/core/contract/subjects.ts";
+import { storedAuthMode } from "../shared/identity/keys/space-file.ts";
 import { type BrokerBinary, brokerVersion, findBroker } from "./broker-binary.ts";
 import { assertPortFree, launchBroker } from "./broker-process.ts";
 import { DAEMON_DRAIN_MS, launchDaemon } from "./daemon-process.ts";
@@ -26,7 +26,7 @@ import { type Lock, takeLock } from "./lock.ts";
 import { daemonEnv, resolvePlaneSettings } from "./plane-settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, runningPlane, readPlane, removePlane } from "./plane-record.ts";
-import { terminateProcess, ownIdentity } from "../shared/daemon/process-identity.ts";
+import { terminateProcess, ownIdentity } from "../shared/daemon/process/process-identity.ts";
 import { DEFAULT_SPACE, LOOPBACK, planePaths, prepareState, sweepState, writeSavedSettings } from "./state-folder.ts";
 import { type Supervised, supervise } from "./supervisor.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";

@@ -9,9 +9,9 @@
  */
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { basename } from "node:path";
-import { type ProjectRecord, readProjectRecord } from "../shared/agents/project-record.ts";
-import { SPACE_TOKEN } from "../shared/protocol/base/grammar.ts";
-import { createPrivate, trustPaths, writePrivate } from "../shared/trust/folder.ts";
+import { type ProjectRecord, readProjectRecord } from "../shared/agents/files/project-record.ts";
+import { SPACE_TOKEN } from "../shared/core/contract/grammar.ts";
+import { createPrivate, trustPaths, writePrivate } from "../shared/identity/keys/folder.ts";
 import { storedAgents } from "./managed-agents.ts";
 import { findProject, realPath, searchPath } from "./project.ts";
 import { DEFAULT_SPACE, knownSpaces, planePaths } from "./state-folder.ts";

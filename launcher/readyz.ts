@@ -1,7 +1,7 @@
 /** Queries a local daemon's `/readyz` route. */
 import { get } from "node:http";
 import { z } from "zod";
-import { parseJson } from "../shared/protocol/base/json.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
 import { LOOPBACK } from "./state-folder.ts";
 
 const Readyz = z.looseObject({

@@ -1,7 +1,7 @@
 /** Runs the trust program in the background, so that no credential file expires while `cotal up` is running. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { toCotalError } from "../shared/protocol/base/errors.ts";
-import { renewalInterval } from "../shared/trust/lifetimes.ts";
+import { toCotalError } from "../shared/core/contract/errors.ts";
+import { renewalInterval } from "../shared/core/keys/lifetimes.ts";
 import type { Report } from "./events.ts";
 import { knownSpaces } from "./state-folder.ts";
 import { TrustCommand, runTrust } from "./trust-program.ts";

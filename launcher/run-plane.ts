@@ -1,5 +1,5 @@
 /** Runs the local broker and daemons until a signal stops them. Used by `cotal up`, with or without `--detach`. */
-import { CotalError, ErrorCode } from "../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../shared/core/contract/errors.ts";
 import type { PlaneInfo } from "./events.ts";
 import { type PlaneOptions, startPlane } from "./plane.ts";
 import { stopSignals } from "./stop-signals.ts";

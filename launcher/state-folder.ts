@@ -2,7 +2,7 @@
  * The layout of the state directory, which has mode 0700.
  *
  * - `broker/`: the broker's configuration, accounts and store
- * - `trust/`, `spaces/`: keys and credentials (shared/trust/folder.ts)
+ * - `trust/`, `spaces/`: keys and credentials (shared/identity/keys/folder.ts)
  * - `spaces/NAME/project.json`: the project in which the space's agents work (`project-spaces.ts`)
  * - `plane.json`: the saved port and auth mode
  * - `run/`: a second `plane.json`, which lists the running broker and daemons (`plane-record.ts`), and the token
@@ -13,13 +13,13 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, readdirSync } from "nod
 import { homedir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { z } from "zod";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../shared/protocol/base/errors.ts";
-import { SPACE_TOKEN } from "../shared/protocol/base/grammar.ts";
-import { parseJson } from "../shared/protocol/base/json.ts";
-import { AuthMode } from "../shared/protocol/chat/space-settings.ts";
-import { DEV_ISSUER_FILES } from "../shared/trust/dev-issuer.ts";
-import { trustPaths, writePrivate } from "../shared/trust/folder.ts";
-import { sweepStaged } from "../shared/trust/staged-file.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../shared/core/contract/errors.ts";
+import { SPACE_TOKEN } from "../shared/core/contract/grammar.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
+import { AuthMode } from "../shared/core/contract/space-settings.ts";
+import { DEV_ISSUER_FILES } from "../shared/identity/keys/dev-issuer.ts";
+import { trustPaths, writePrivate } from "../shared/identity/keys/folder.ts";
+import { sweepStaged } from "../shared/core/keys/staged-file.ts";
 
 export const DEFAULT_PORT = 4222;
 export const DEFAULT_SPACE = "main";

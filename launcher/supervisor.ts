@@ -6,8 +6,8 @@
  * 2. Each exit and restart emits one event. The delay grows only while the child fails to become ready.
  * 3. Nothing starts after `stop`.
  */
-import { toCotalError } from "../shared/protocol/base/errors.ts";
-import { createBackoff } from "../shared/async/backoff.ts";
+import { toCotalError } from "../shared/core/contract/errors.ts";
+import { createBackoff } from "../shared/core/async/backoff.ts";
 import { type Child, describeChildExit } from "./child.ts";
 import type { Report } from "./events.ts";
 

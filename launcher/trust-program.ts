@@ -5,8 +5,8 @@
  */
 import { spawn } from "node:child_process";
 import { z } from "zod";
-import { CotalError, ErrorCode, isErrorCode } from "../shared/protocol/base/errors.ts";
-import { parseJson } from "../shared/protocol/base/json.ts";
+import { CotalError, ErrorCode, isErrorCode } from "../shared/core/contract/errors.ts";
+import { parseJson } from "../shared/core/contract/json.ts";
 import { childEnv } from "./child-env.ts";
 import { programPath } from "./program-path.ts";
 

@@ -1,7 +1,7 @@
 /** Opens a session for a command that works with managed agents. */
-import { agentsOf } from "../../shared/client/agents/agents.ts";
-import type { Agents } from "../../shared/client/agents/types.ts";
-import type { Session } from "../../shared/client/session/types.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import type { Agents } from "../../shared/agents/client/types.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
 import { requireUserAuth } from "../connection/target.ts";

@@ -2,8 +2,8 @@
 import { spawnSync } from "node:child_process";
 import { clearScreenDown, createInterface, cursorTo, moveCursor } from "node:readline";
 import { setImmediate as yieldToInput } from "node:timers/promises";
-import type { AttachEvent, Attachment, DetachReason } from "../../shared/client/agents/attachment.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import type { AttachEvent, Attachment, DetachReason } from "../../shared/agents/client/attachment.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 import { logLine } from "./log-line.ts";

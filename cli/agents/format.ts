@@ -1,7 +1,7 @@
 /** Formats managed agents for output. */
-import type { AgentInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import type { Usage } from "../../shared/protocol/api/usage.ts";
-import type { RunUsage } from "../../shared/protocol/run/shapes.ts";
+import type { AgentInfo } from "../../shared/agents/contract/manager-shapes.ts";
+import type { Usage } from "../../shared/agents/contract/usage.ts";
+import type { RunUsage } from "../../shared/workflows/contract/shapes.ts";
 import type { Item, Output } from "../output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../output/text.ts";
 import { formatAge, withIsoTimestamps } from "../output/time.ts";

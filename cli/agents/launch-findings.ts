@@ -1,7 +1,7 @@
 /** Checks personas in this shell's environment, and prints what such checks find. */
 import { resolve } from "node:path";
 import { type LaunchFinding, checkPersona, groupFindings } from "../../services/manager/personas/launch-check.ts";
-import { type Persona, defaultAgentName } from "../../shared/agents/persona.ts";
+import { type Persona, defaultAgentName } from "../../shared/agents/files/persona.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 

@@ -1,5 +1,5 @@
 /** Formats an entry of an agent's log as a JSON item and as text. */
-import type { LogEntry } from "../../shared/protocol/api/manager-shapes.ts";
+import type { LogEntry } from "../../shared/agents/contract/manager-shapes.ts";
 import type { Item } from "../output/output.ts";
 import { indented } from "../output/text.ts";
 import { isoTimestamp } from "../output/time.ts";

@@ -6,14 +6,14 @@ import { storedAgents } from "../../launcher/managed-agents.ts";
 import { predatesProjects, runningPlane } from "../../launcher/plane-record.ts";
 import { findProject, realPath } from "../../launcher/project.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { readPersonaFile } from "../../shared/agents/persona-file.ts";
-import { TEAM_FILE, readTeamFile } from "../../shared/agents/team-file.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { MANAGER_CLUSTER } from "../../shared/protocol/api/manager-contract.ts";
-import { type AgentInfo, CwdShape } from "../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { readPersonaFile } from "../../shared/agents/files/persona-file.ts";
+import { TEAM_FILE, readTeamFile } from "../../shared/agents/files/team-file.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { MANAGER_CLUSTER } from "../../shared/agents/contract/manager.ts";
+import { type AgentInfo, CwdShape } from "../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import {
   isInCurrentProject,
   localWorkspace,

@@ -1,13 +1,13 @@
 /** `cotal spawn --resume`: sends an agent's transcript to the manager that will run its successor. */
-import { agentsOf } from "../../shared/client/agents/agents.ts";
-import { transferTranscript } from "../../shared/client/agents/transfer.ts";
-import type { Session } from "../../shared/client/index.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import type { LogEntry, SpawnArgs } from "../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { LIFECYCLE_UID } from "../../shared/protocol/base/grammar.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/protocol/remote/remote-contract.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import { transferTranscript } from "../../shared/agents/client/transfer.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import type { LogEntry, SpawnArgs } from "../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/agents/contract/remote.ts";
 import { withSession } from "../connection/session.ts";
 import { UsageError } from "../exit.ts";
 import { plural } from "../output/text.ts";

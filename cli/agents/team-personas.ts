@@ -3,11 +3,11 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { planePaths } from "../../launcher/state-folder.ts";
 import { CANDIDATE_PREFIX } from "../../services/manager/personas/catalog.ts";
-import { personaVersion } from "../../shared/client/agents/agents.ts";
-import type { Agents } from "../../shared/client/agents/types.ts";
-import type { PersonaInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { writePrivate } from "../../shared/trust/folder.ts";
+import { personaVersion } from "../../shared/agents/client/agents.ts";
+import type { Agents } from "../../shared/agents/client/types.ts";
+import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import type { Target } from "../connection/target.ts";
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */

@@ -1,11 +1,11 @@
 /** Compares a team file with the running agents, so that `cotal team up` applies only the difference. */
 import { realpathSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { formatPersona } from "../../shared/agents/persona-file.ts";
-import { type Persona, defaultAgentName } from "../../shared/agents/persona.ts";
-import { personaVersion } from "../../shared/client/agents/agents.ts";
-import type { AgentInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { formatPersona } from "../../shared/agents/files/persona-file.ts";
+import { type Persona, defaultAgentName } from "../../shared/agents/files/persona.ts";
+import { personaVersion } from "../../shared/agents/client/agents.ts";
+import type { AgentInfo } from "../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 
 export type TeamChange = {
   readonly action: "start" | "replace" | "keep" | "stop";

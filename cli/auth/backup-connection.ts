@@ -1,7 +1,7 @@
 /** Connection options for `cotal backup` and `cotal restore`, which use a one-off credential for the store account. */
-import type { ConnectOptions, ReconnectPolicy } from "../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import type { Credential } from "../../shared/trust/creds.ts";
+import type { ConnectOptions, ReconnectPolicy } from "../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import type { Credential } from "../../shared/identity/keys/creds.ts";
 
 export function backupConnectOptions(
   server: string,

@@ -9,12 +9,12 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { OPEN_OWNER, principal } from "../../shared/protocol/base/principals.ts";
-import type { AskedView } from "../../shared/protocol/api/exchange-shapes.ts";
-import { parseCreds, readCredsFile } from "../../shared/trust/creds.ts";
-import { readOrCreateUid, trustPaths } from "../../shared/trust/folder.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { OPEN_OWNER, principal } from "../../shared/core/contract/principals.ts";
+import type { AskedView } from "../../shared/identity/contract/exchange.ts";
+import { parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { readOrCreateUid, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { UsageError, argument } from "../exit.ts";
 import { withCredentialLock } from "./stored-credentials.ts";
 import { EVERY_CHANNEL, LOCAL_OWNER, mintInto, renewInto } from "./minting.ts";

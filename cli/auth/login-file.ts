@@ -7,9 +7,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { trustPaths, writePrivate } from "../../shared/trust/folder.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 import { withCredentialLock } from "./stored-credentials.ts";
 
 /** The URL of a remote space's token exchange. Omitted for a space on this machine. */

@@ -14,10 +14,10 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { writePrivate } from "../../shared/trust/folder.ts";
-import { ProcessIdentity, isAlive, ownIdentity } from "../../shared/daemon/process-identity.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { writePrivate } from "../../shared/identity/keys/folder.ts";
+import { ProcessIdentity, isAlive, ownIdentity } from "../../shared/daemon/process/process-identity.ts";
 import { withCredentialLock } from "./stored-credentials.ts";
 import { type LoginLocation, loginPath } from "./login-file.ts";
 

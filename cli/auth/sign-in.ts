@@ -12,18 +12,13 @@ import {
   requestBearer,
   post,
   exchangeResponseError,
-} from "../../shared/client/auth/exchange.ts";
-import type { UserCredentials } from "../../shared/client/auth/identity.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
-import {
-  type AskedView,
-  DevToken,
-  ExchangePath,
-  LocalExchangeFile,
-} from "../../shared/protocol/api/exchange-shapes.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
-import { storedAuthMode } from "../../shared/trust/space-file.ts";
+} from "../../shared/identity/client/exchange.ts";
+import type { UserCredentials } from "../../shared/identity/client/identity.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type AskedView, DevToken, ExchangePath, LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
+import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
 import {
   type Login,
@@ -35,7 +30,7 @@ import {
   idTokenTimes,
 } from "./login-file.ts";
 import { currentToken } from "./token-file.ts";
-import { deploymentOf, setupCommand } from "../../shared/trust/deployment.ts";
+import { deploymentOf, setupCommand } from "../../shared/core/keys/deployment.ts";
 import { addSpaceAdvice } from "../connection/connect.ts";
 
 /** The actor used when `--as` is omitted (§10). */

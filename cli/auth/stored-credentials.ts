@@ -5,10 +5,10 @@
  * The lock is held for a few file operations only, never across a network call.
  */
 import { join } from "node:path";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { withFileLockSync } from "../../shared/trust/file-lock.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
-import { sweepStaged } from "../../shared/trust/staged-file.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { withFileLockSync } from "../../shared/core/keys/file-lock.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { sweepStaged } from "../../shared/core/keys/staged-file.ts";
 
 export type CredentialLocation = { readonly state: string; readonly space: string };
 

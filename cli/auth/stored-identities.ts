@@ -1,10 +1,10 @@
 /** Reads the identities stored for `--as`, to resolve the names of offline actors, which are not in the roster. */
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { OPEN_OWNER, type Principal, parseDotForm } from "../../shared/protocol/base/principals.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { OPEN_OWNER, type Principal, parseDotForm } from "../../shared/core/contract/principals.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { Target } from "../connection/target.ts";
 
 export type StoredIdentity = { readonly principal: Principal; readonly name: string; readonly file: string };

@@ -1,8 +1,8 @@
 /** Sign-in with `--token-file`. The file is read at each use, because platforms such as Kubernetes rotate it. */
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
-import { readStdinText, readTextFile } from "../../shared/files/text.ts";
-import { CompactToken } from "../../shared/protocol/api/exchange-shapes.ts";
+import { readStdinText, readTextFile } from "../../shared/core/text-file.ts";
+import { CompactToken } from "../../shared/identity/contract/exchange.ts";
 import { UsageError } from "../exit.ts";
 import { idTokenSubject } from "./login-file.ts";
 

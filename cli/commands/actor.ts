@@ -1,12 +1,16 @@
 /** `cotal actor`: manages actors and their permissions in a space with sign-in. */
 import type { Command } from "commander";
 import type { z } from "zod";
-import { AuthCommand } from "../../shared/grants/commands.ts";
-import { DERIVED_OWNER_TOKEN } from "../../shared/protocol/base/grammar.ts";
-import { type Principal, dotForm, parseDotForm, principal } from "../../shared/protocol/base/principals.ts";
-import { roleDurable } from "../../shared/protocol/base/names.ts";
-import { checkName } from "../../shared/protocol/chat/presence.ts";
-import { CAPABILITY_WORDS, grantedCapabilities, parseCapability } from "../../shared/protocol/endpoint/capabilities.ts";
+import { AuthCommand } from "../../shared/core/contract/command-names.ts";
+import { DERIVED_OWNER_TOKEN } from "../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm, parseDotForm, principal } from "../../shared/core/contract/principals.ts";
+import { roleDurable } from "../../shared/core/contract/names.ts";
+import { checkName } from "../../shared/messaging/contract/presence.ts";
+import {
+  CAPABILITY_WORDS,
+  grantedCapabilities,
+  parseCapability,
+} from "../../shared/endpoints/contract/wire/capabilities.ts";
 import {
   ActorAnswer,
   ActorListAnswer,
@@ -15,7 +19,7 @@ import {
   RetireLifecycleAnswer,
   TakeoverLifecycleAnswer,
   type PublicActor,
-} from "../../shared/protocol/api/auth-shapes.ts";
+} from "../../shared/identity/contract/shapes.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { Exit, UsageError, argument, parseCommaList, collectList } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";

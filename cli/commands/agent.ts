@@ -1,6 +1,6 @@
 /** `cotal ps`, `cotal logs` and `cotal agent`: inspect and control managed agents. */
 import type { Command } from "commander";
-import type { ControlAction } from "../../shared/protocol/api/manager-shapes.ts";
+import type { ControlAction } from "../../shared/agents/contract/manager-shapes.ts";
 import { reportUnreachable, withAgents } from "../agents/connect.ts";
 import { agentItem, agentTable, detailLines } from "../agents/format.ts";
 import { localDirectories, workspaceOf } from "../agents/project.ts";

@@ -1,11 +1,11 @@
 /** `cotal anchor`: manages the public keys that may sign artifacts in a space. */
 import { existsSync, writeFileSync } from "node:fs";
 import { type Command, Option } from "commander";
-import { anchorsOf } from "../../shared/client/signing/anchors.ts";
-import { readTextFile } from "../../shared/files/text.ts";
-import { type Anchor, AnchorRole, AnchorSpec } from "../../shared/protocol/signed/anchors.ts";
-import { keyIdOf } from "../../shared/trust/artifacts.ts";
-import { keyFromSeed, newKey } from "../../shared/trust/keys.ts";
+import { anchorsOf } from "../../shared/delegation/client/anchors.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import { type Anchor, AnchorRole, AnchorSpec } from "../../shared/delegation/contract/anchors.ts";
+import { keyIdOf } from "../../shared/delegation/client/artifacts.ts";
+import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { UsageError, collectList } from "../exit.ts";
@@ -14,7 +14,7 @@ import { examples } from "../output/help.ts";
 import { tableWithHeader } from "../output/text.ts";
 import { isoTimestamp } from "../output/time.ts";
 import { type Invocation, handle } from "../program.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 
 type ListOptions = { readonly all?: boolean };
 type AddOptions = {

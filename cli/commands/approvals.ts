@@ -1,9 +1,9 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
-import { type Approval, type Approvals, approvalsOf } from "../../shared/client/checkpoints/approvals.ts";
-import { LATEST_DEADLINE } from "../../shared/protocol/api/checkpoint-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { isObject } from "../../shared/protocol/base/json.ts";
+import { type Approval, type Approvals, approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { LATEST_DEADLINE } from "../../shared/checkpoints/contract/shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { isObject } from "../../shared/core/contract/json.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { withSession } from "../connection/session.ts";
 import { Exit, UsageError } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `cotal ask`: queues a request for one holder of a role. */
 import type { Command } from "commander";
-import { roleDurable } from "../../shared/protocol/base/names.ts";
+import { roleDurable } from "../../shared/core/contract/names.ts";
 import { argument } from "../exit.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { type Invocation, handle } from "../program.ts";

@@ -1,9 +1,9 @@
 /** `cotal attach`: shows a terminal agent's screen, or another agent's transcript with a prompt. */
 import type { Command } from "commander";
-import { waitAtMost } from "../../shared/async/wait.ts";
-import { attach } from "../../shared/client/agents/attach.ts";
-import type { AttachEvent, Attachment } from "../../shared/client/agents/attachment.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { waitAtMost } from "../../shared/core/async/wait.ts";
+import { attach } from "../../shared/agents/client/attach.ts";
+import type { AttachEvent, Attachment } from "../../shared/agents/client/attachment.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { type Display, REASONS, screenDisplay, transcriptDisplay } from "../agents/displays.ts";
 import { agentSessionOptions } from "../agents/connect.ts";
 import { openSession } from "../connection/session.ts";

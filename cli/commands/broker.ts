@@ -9,7 +9,7 @@ import {
   installBroker,
   releaseSource,
 } from "../../launcher/broker-install.ts";
-import { ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
 import { UsageError } from "../exit.ts";
 import { oneLine } from "../output/text.ts";
 import { type Invocation, handle } from "../program.ts";

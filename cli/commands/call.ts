@@ -4,11 +4,11 @@
  * Invariant: JSON errors include the outcome, so that a script can decide whether a retry is safe.
  */
 import { Argument, type Command, Option } from "commander";
-import type { CallTarget } from "../../shared/client/rpc/call-target.ts";
-import type { CommandOptions } from "../../shared/client/rpc/endpoint-client.ts";
-import type { Expected, InstanceAnswer } from "../../shared/client/rpc/scatter.ts";
-import { parseDotForm } from "../../shared/protocol/base/principals.ts";
-import { AuthzMode } from "../../shared/protocol/endpoint/grammar.ts";
+import type { CallTarget } from "../../shared/endpoints/client/call-target.ts";
+import type { CommandOptions } from "../../shared/endpoints/client/endpoint-client.ts";
+import type { Expected, InstanceAnswer } from "../../shared/endpoints/client/scatter.ts";
+import { parseDotForm } from "../../shared/core/contract/principals.ts";
+import { AuthzMode } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { jsonArgument, durationOption } from "../json-argument.ts";

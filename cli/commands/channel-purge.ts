@@ -1,8 +1,8 @@
 /** `cotal channel purge`: deletes a channel's history. */
 import type { Command } from "commander";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { PurgeAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { View } from "../../shared/protocol/endpoint/views.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { PurgeAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { View } from "../../shared/endpoints/contract/wire/views.ts";
 import { channelArgument } from "../messaging/channel-names.ts";
 import { UsageError } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";

@@ -1,9 +1,9 @@
 /** `cotal channel set`: changes a channel's settings or the space's defaults. */
 import { type Command, Option } from "commander";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { DeliveryClass, replayWindowMs } from "../../shared/protocol/chat/channel-config.ts";
-import { ChannelSetAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { View } from "../../shared/protocol/endpoint/views.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { DeliveryClass, replayWindowMs } from "../../shared/messaging/contract/channel-config.ts";
+import { ChannelSetAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { View } from "../../shared/endpoints/contract/wire/views.ts";
 import { channelArgument } from "../messaging/channel-names.ts";
 import { UsageError, argument } from "../exit.ts";
 import { withClient } from "../connection/operator.ts";

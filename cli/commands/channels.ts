@@ -3,12 +3,12 @@
  * `--creds` it adds each channel's "reach": whether the actor has joined it or receives only mentions from it (§4).
  */
 import type { Command } from "commander";
-import { isCode } from "../../shared/broker/errors.ts";
-import { type Reach, reachOf } from "../../shared/client/channels/reach.ts";
-import { DeliveryCommand } from "../../shared/grants/commands.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { type ChannelConfig, effectiveConfig } from "../../shared/protocol/chat/channel-config.ts";
-import { DurableListAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { type Reach, reachOf } from "../../shared/messaging/client/channels/reach.ts";
+import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
+import { type ChannelConfig, effectiveConfig } from "../../shared/messaging/contract/channel-config.ts";
+import { DurableListAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { type CommandClient, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";

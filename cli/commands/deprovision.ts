@@ -4,13 +4,13 @@
  */
 import { existsSync, rmSync } from "node:fs";
 import type { Command } from "commander";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { OWNER_LABEL, PRINCIPAL_TOKEN } from "../../shared/protocol/base/grammar.ts";
-import { type Principal, dotForm } from "../../shared/protocol/base/principals.ts";
-import { resolveFromRoster } from "../../shared/client/presence/roster.ts";
-import { DeprovisionAnswer, Done } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
+import { OWNER_LABEL, PRINCIPAL_TOKEN } from "../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm } from "../../shared/core/contract/principals.ts";
+import { resolveFromRoster } from "../../shared/messaging/client/presence/roster.ts";
+import { DeprovisionAnswer, Done } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { storedIdentities, resolveWithStoredFallback } from "../auth/stored-identities.ts";

@@ -1,7 +1,7 @@
 /** `cotal dm`: sends a direct message, unless the recipient could never receive it. */
 import type { Command } from "commander";
-import { peerLabel } from "../../shared/client/publish/peer-label.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
+import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
 import { findRecipient } from "../messaging/recipient.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { type Invocation, handle } from "../program.ts";

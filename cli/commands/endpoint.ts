@@ -1,7 +1,7 @@
 /** `cotal endpoint assign`: the operator permanently assigns an endpoint name to an owner (§13.2). */
 import type { Command } from "commander";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { EndpointAssignAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { EndpointAssignAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { type Invocation, handle } from "../program.ts";
 import { endpointName } from "./endpoints.ts";

@@ -1,9 +1,9 @@
 /** `cotal endpoints` and `cotal describe`: list endpoints and show their commands and schemas. */
 import type { Command } from "commander";
-import type { SchemaClosure } from "../../shared/protocol/contract/closure.ts";
-import type { CommandDocument } from "../../shared/protocol/contract/documents.ts";
-import { endpointToken } from "../../shared/protocol/endpoint/grammar.ts";
-import type { ListedEndpoint } from "../../shared/protocol/api/reads-shapes.ts";
+import type { SchemaClosure } from "../../shared/endpoints/contract/schema/closure.ts";
+import type { CommandDocument } from "../../shared/endpoints/contract/schema/documents.ts";
+import { endpointToken } from "../../shared/endpoints/contract/wire/grammar.ts";
+import type { ListedEndpoint } from "../../shared/messaging/contract/reads-shapes.ts";
 import { argument } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { withClient } from "../connection/operator.ts";

@@ -2,10 +2,10 @@
 import { statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
-import { readPersonaFile } from "../../shared/agents/persona-file.ts";
-import { defaultAgentName } from "../../shared/agents/persona.ts";
-import { agentsOf, refOf } from "../../shared/client/agents/agents.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { readPersonaFile } from "../../shared/agents/files/persona-file.ts";
+import { defaultAgentName } from "../../shared/agents/files/persona.ts";
+import { agentsOf, refOf } from "../../shared/agents/client/agents.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { agentSessionOptions } from "../agents/connect.ts";
 import { exchangeUrl } from "../auth/login-file.ts";
 import { exchangeAt, loginOf } from "../auth/sign-in.ts";

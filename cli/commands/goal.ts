@@ -1,12 +1,12 @@
 /** `cotal submit` and `cotal goal`: start an action, and follow, cancel or resume its goal. */
 import type { Command } from "commander";
-import { goalFailure } from "../../shared/client/goals/handle.ts";
-import type { Goal, Goals } from "../../shared/client/goals/types.ts";
-import { readTextFile } from "../../shared/files/text.ts";
-import type { GoalStatus } from "../../shared/protocol/api/goal-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { writeToken } from "../../shared/protocol/endpoint/forms.ts";
-import { isFinal } from "../../shared/client/goals/notices.ts";
+import { goalFailure } from "../../shared/actions/client/handle.ts";
+import type { Goal, Goals } from "../../shared/actions/client/types.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import type { GoalStatus } from "../../shared/actions/contract/goal-shapes.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { writeToken } from "../../shared/endpoints/contract/wire/forms.ts";
+import { isFinal } from "../../shared/actions/client/notices.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { withSession } from "../connection/session.ts";
 import { Exit, UsageError, argument } from "../exit.ts";

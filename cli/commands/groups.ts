@@ -1,9 +1,9 @@
 /** `cotal groups`: shows or sets the number of member groups. Each group has its own fan-out writer. */
 import type { Command } from "commander";
-import { DeliveryCommand, ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { GroupsShowAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
-import { GroupsSetAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { MAX_GROUPS } from "../../shared/protocol/ledger/member-rows.ts";
+import { DeliveryCommand, ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { GroupsShowAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
+import { GroupsSetAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { MAX_GROUPS } from "../../shared/messaging/rows.ts";
 import { wholeNumber } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { withClient } from "../connection/operator.ts";

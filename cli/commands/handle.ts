@@ -7,9 +7,9 @@ import {
   handlesOf,
   inspectHandle,
   revokeHandle,
-} from "../../shared/client/signing/handles.ts";
-import { readStdinText, readTextFile } from "../../shared/files/text.ts";
-import { type HandleCommand, type HandleGrant, MAX_CHAIN_BYTES } from "../../shared/protocol/signed/handles.ts";
+} from "../../shared/delegation/client/handles.ts";
+import { readStdinText, readTextFile } from "../../shared/core/text-file.ts";
+import { type HandleCommand, type HandleGrant, MAX_CHAIN_BYTES } from "../../shared/delegation/contract/handles.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { withSession } from "../connection/session.ts";
@@ -23,9 +23,9 @@ import { isoTimestamp } from "../output/time.ts";
 import { type Invocation, handle } from "../program.ts";
 import { type RequestOptions, addCommand, jsonText, parseTarget } from "./call.ts";
 import { endpointName } from "./endpoints.ts";
-import { parseDotForm } from "../../shared/protocol/base/principals.ts";
-import { isInSubtree } from "../../shared/protocol/signed/handle-rights.ts";
-import { artifactRefused } from "../../shared/protocol/signed/refusals.ts";
+import { parseDotForm } from "../../shared/core/contract/principals.ts";
+import { isInSubtree } from "../../shared/delegation/contract/handle-rights.ts";
+import { artifactRefused } from "../../shared/delegation/contract/refusals.ts";
 
 type Options = {
   readonly to: string;

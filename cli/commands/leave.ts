@@ -1,9 +1,9 @@
 /** `cotal leave`: ends a durable membership, which otherwise outlives the session that created it. */
 import type { Command } from "commander";
-import type { Session } from "../../shared/client/session/types.ts";
-import { DeliveryCommand } from "../../shared/grants/commands.ts";
-import { DurableLeaveAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
+import { DurableLeaveAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import type { Output } from "../output/output.ts";

@@ -1,14 +1,14 @@
 /** `cotal limits`: shows or sets how much history (§8) and work a space retains, and its quotas. */
 import { Argument, type Command } from "commander";
 import type { z } from "zod";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { replayWindowMs } from "../../shared/protocol/chat/channel-config.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { replayWindowMs } from "../../shared/messaging/contract/channel-config.ts";
 import {
   type HistoryLimit,
   LimitStore,
   LimitsAnswer,
   LimitsPreviewAnswer,
-} from "../../shared/protocol/api/provisioner-shapes.ts";
+} from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { UsageError, argument, wholeNumber } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { type CommandClient, withClient } from "../connection/operator.ts";
@@ -16,16 +16,16 @@ import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { oneLine, plural, table } from "../output/text.ts";
 import { examples } from "../output/help.ts";
-import { isCode } from "../../shared/broker/errors.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
 import {
   RETENTION_CLUSTER,
   RetentionCommand,
   WorkLimits,
   type WorkLimitsChange,
-} from "../../shared/protocol/api/retention-contract.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
+} from "../../shared/spaces/contract/retention.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
 

@@ -1,6 +1,6 @@
 /** `cotal login`: signs in and stores the result in the state directory for later commands. */
 import type { Command } from "commander";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { UsageError, argument, wholeNumber } from "../exit.ts";
 import { type SignedIn, exchangeUrl, readLogin, idTokenTimes, writeLogin } from "../auth/login-file.ts";
 import { withLoginLock } from "../auth/login-lock.ts";

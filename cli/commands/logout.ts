@@ -1,6 +1,6 @@
 /** `cotal logout`: removes the stored login and revokes its refresh token. */
 import type { Command } from "commander";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { type Login, exchangeUrl, readLogin, writeLogin } from "../auth/login-file.ts";
 import { withLoginLock } from "../auth/login-lock.ts";
 import { type Invocation, handle } from "../program.ts";

@@ -4,19 +4,19 @@ import { hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../shared/protocol/base/errors.ts";
-import { ID_TOKEN } from "../../shared/protocol/base/grammar.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { hasAuthorityEnded } from "../../shared/protocol/ledger/authority-rows.ts";
-import { AUTHORITY_DEADLINE_MS } from "../../shared/protocol/remote/authority-contract.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../shared/core/contract/grammar.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { hasAuthorityEnded } from "../../shared/identity/rows/authorities.ts";
+import { AUTHORITY_DEADLINE_MS } from "../../shared/identity/contract/authorities.ts";
 import {
   REMOTE_CLUSTER,
   RemoteListAnswer,
   type RemoteManager,
   RemoveAnswer,
-} from "../../shared/protocol/remote/remote-contract.ts";
-import { readOrCreateUid } from "../../shared/trust/folder.ts";
+} from "../../shared/agents/contract/remote.ts";
+import { readOrCreateUid } from "../../shared/identity/keys/folder.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { exchangeUrl } from "../auth/login-file.ts";
 import { OWN_ACTOR, exchangeAt, isUserSpace, loginOf, noSignInError, userCredentials } from "../auth/sign-in.ts";

@@ -1,12 +1,12 @@
 /** `cotal mint`: creates a credentials file. The private key is generated locally and never sent. */
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { principal } from "../../shared/protocol/base/principals.ts";
-import { roleDurable } from "../../shared/protocol/base/names.ts";
-import { checkName } from "../../shared/protocol/chat/presence.ts";
-import { grantedCapabilities } from "../../shared/protocol/endpoint/capabilities.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { principal } from "../../shared/core/contract/principals.ts";
+import { roleDurable } from "../../shared/core/contract/names.ts";
+import { checkName } from "../../shared/messaging/contract/presence.ts";
+import { grantedCapabilities } from "../../shared/endpoints/contract/wire/capabilities.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { UsageError, argument, parseCommaList, collectList } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";

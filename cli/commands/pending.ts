@@ -6,18 +6,18 @@
  * posts have not been copied to it yet.
  */
 import type { Command } from "commander";
-import { DeliveryCommand } from "../../shared/grants/commands.ts";
-import { namesPeer } from "../../shared/protocol/base/agent-names.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { dotForm, parseDotForm } from "../../shared/protocol/base/principals.ts";
+import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
+import { namesPeer } from "../../shared/core/contract/agent-names.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
 import {
   type FanoutState,
   type MemberPending,
   PendingAnswer,
   type OmittedRoles,
   type TierPending,
-} from "../../shared/protocol/api/delivery-status-shapes.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
+} from "../../shared/messaging/contract/delivery-status-shapes.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
 import { ago, isoTimestamp, withIsoTimestamps } from "../output/time.ts";
 import { UsageError } from "../exit.ts";
 import { adminCredentials, isOperator } from "../auth/identity.ts";

@@ -1,9 +1,9 @@
 /** `cotal persona`: lists the personas that can be spawned, and stores your own in the space. */
 import type { Command } from "commander";
-import { MAX_PERSONA_BYTES, parsePersona } from "../../shared/agents/persona-file.ts";
-import { readTextFile } from "../../shared/files/text.ts";
-import type { PersonaInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { MAX_PERSONA_BYTES, parsePersona } from "../../shared/agents/files/persona-file.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { reportUnreachable, withAgents } from "../agents/connect.ts";
 import type { Exit } from "../exit.ts";
 import { indented, oneLine, tableWithHeader } from "../output/text.ts";

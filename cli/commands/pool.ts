@@ -1,9 +1,9 @@
 /** `cotal pool`: shows the depth, age and leases of work pools. */
 import type { Command } from "commander";
-import { readPools } from "../../shared/client/goals/pools.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { writeToken } from "../../shared/protocol/endpoint/forms.ts";
-import type { PoolInfo } from "../../shared/protocol/pool/commands.ts";
+import { readPools } from "../../shared/pools/client.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { writeToken } from "../../shared/endpoints/contract/wire/forms.ts";
+import type { PoolInfo } from "../../shared/pools/contract/commands.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { withClient } from "../connection/operator.ts";
 import { argument } from "../exit.ts";

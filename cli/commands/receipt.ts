@@ -1,12 +1,12 @@
 /** `cotal receipt`: prints the signed receipt of a goal, and verifies one with or without a connection. */
 import type { Command } from "commander";
-import { isFinal } from "../../shared/client/goals/notices.ts";
-import { anchorsOf } from "../../shared/client/signing/anchors.ts";
-import { inspectReceipt, verifyReceipt } from "../../shared/client/signing/receipts.ts";
-import { readStdinText, readTextFile } from "../../shared/files/text.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { Anchor } from "../../shared/protocol/signed/anchors.ts";
+import { isFinal } from "../../shared/actions/client/notices.ts";
+import { anchorsOf } from "../../shared/delegation/client/anchors.ts";
+import { inspectReceipt, verifyReceipt } from "../../shared/delegation/client/receipts.ts";
+import { readStdinText, readTextFile } from "../../shared/core/text-file.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { Anchor } from "../../shared/delegation/contract/anchors.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { withClient } from "../connection/operator.ts";
 import { UsageError } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `cotal service`: lists and revokes user-owned services, and sets who may call them. */
 import type { Command } from "commander";
-import { type Services, servicesOf } from "../../shared/client/user-services/services.ts";
+import { type Services, servicesOf } from "../../shared/user-services/client.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { collectList } from "../exit.ts";

@@ -5,11 +5,11 @@ import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { recordProject, spaceOfDirectory } from "../../launcher/project-spaces.ts";
 import { findProject } from "../../launcher/project.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { assertHasLetterOrDigit } from "../../shared/protocol/base/channels.ts";
-import { spaceToken } from "../../shared/protocol/base/subjects.ts";
-import { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { storedAuthMode } from "../../shared/trust/space-file.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { assertHasLetterOrDigit } from "../../shared/core/contract/channels.ts";
+import { spaceToken } from "../../shared/core/contract/subjects.ts";
+import { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { argument } from "../exit.ts";
 import { adminCredentials } from "../auth/identity.ts";
 import { type CommandClient, withClient } from "../connection/operator.ts";
@@ -19,7 +19,7 @@ import { waitForSpace } from "../connection/wait-for-space.ts";
 import { type Target, resolveTarget } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
 import { addSpaceAdvice } from "../connection/connect.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
 

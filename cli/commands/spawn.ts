@@ -1,6 +1,6 @@
 /** `cotal spawn` and `cotal despawn`: start a managed agent, and end it for good. */
 import type { Command } from "commander";
-import type { DespawnArgs, SpawnArgs } from "../../shared/protocol/api/manager-shapes.ts";
+import type { DespawnArgs, SpawnArgs } from "../../shared/agents/contract/manager-shapes.ts";
 import { withAgents } from "../agents/connect.ts";
 import { agentItem, detailLines } from "../agents/format.ts";
 import { checkedWorkspace, localDirectories } from "../agents/project.ts";

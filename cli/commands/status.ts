@@ -2,9 +2,9 @@
 import type { Command } from "commander";
 import { type ChildStatus, type PlaneStatus, planeStatus } from "../../launcher/control.ts";
 import { projectOf, spaceOfDirectory } from "../../launcher/project-spaces.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { Plane } from "../../shared/protocol/base/subjects.ts";
-import type { LivenessGrade, ResponderState } from "../../shared/protocol/chat/liveness.ts";
+import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { Plane } from "../../shared/core/contract/subjects.ts";
+import type { LivenessGrade, ResponderState } from "../../shared/messaging/contract/liveness.ts";
 import { Exit } from "../exit.ts";
 import type { Item, Output } from "../output/output.ts";
 import { planeLiveness } from "../doctor/plane-liveness.ts";
@@ -12,7 +12,7 @@ import { type Invocation, handle } from "../program.ts";
 import { listProjects, projectTable } from "../connection/project-notices.ts";
 import { stateOf } from "../connection/target.ts";
 import { oneLine, table } from "../output/text.ts";
-import { deploymentOf } from "../../shared/trust/deployment.ts";
+import { deploymentOf } from "../../shared/core/keys/deployment.ts";
 
 const AUTH_WARNINGS: Readonly<Partial<Record<AuthMode, string>>> = {
   open: " (identities are not verified)",

@@ -1,14 +1,14 @@
 /** `cotal task`: shows or cancels one of the caller's own role requests (§8.1). */
 import type { Command } from "commander";
-import type { AnycastStatus } from "../../shared/protocol/chat/anycast.ts";
-import type { AskedRequest, Session } from "../../shared/client/session/types.ts";
+import type { AnycastStatus } from "../../shared/messaging/contract/anycast.ts";
+import type { AskedRequest, Session } from "../../shared/sdk/session/types.ts";
 import { Exit, UsageError, wholeNumber } from "../exit.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import type { Output } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { withSession } from "../connection/session.ts";
 import { oneLine } from "../output/text.ts";
-import { peerLabel } from "../../shared/client/publish/peer-label.ts";
+import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
 import { examples } from "../output/help.ts";
 
 type Options = { readonly id?: string };

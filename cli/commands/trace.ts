@@ -1,13 +1,13 @@
 /** `cotal trace`: shows the delivery status of one of the caller's own messages. */
 import { type Command, Option } from "commander";
-import type { OwnMessage, Trace } from "../../shared/client/session/types.ts";
+import type { OwnMessage, Trace } from "../../shared/sdk/session/types.ts";
 import {
   type SearchedRange,
   SentKind,
   type Recipient,
   type RecipientState,
   type TracedMessage,
-} from "../../shared/protocol/api/delivery-status-shapes.ts";
+} from "../../shared/messaging/contract/delivery-status-shapes.ts";
 import { ago, isoTimestamp, withIsoTimestamps } from "../output/time.ts";
 import { Exit, UsageError, wholeNumber } from "../exit.ts";
 import { memberCredentials } from "../auth/identity.ts";
@@ -15,7 +15,7 @@ import type { Item } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";
 import { withSession } from "../connection/session.ts";
 import { oneLine, plural, table } from "../output/text.ts";
-import { peerLabel } from "../../shared/client/publish/peer-label.ts";
+import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
 
 type Options = { readonly kind?: string; readonly seq?: number };
 

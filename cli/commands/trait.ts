@@ -1,10 +1,10 @@
 /** `cotal trait`: lists, signs and releases the guards and prices of an endpoint's commands. */
 import type { Command } from "commander";
-import { type Traits, traitsOf } from "../../shared/client/signing/traits.ts";
-import { readTextFile } from "../../shared/files/text.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import type { TraitStatus } from "../../shared/protocol/signed/trait-contract.ts";
-import { keyFromSeed } from "../../shared/trust/keys.ts";
+import { type Traits, traitsOf } from "../../shared/delegation/client/traits.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { TraitStatus } from "../../shared/delegation/contract/traits.ts";
+import { keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import { examples } from "../output/help.ts";
 import { oneLine, tableWithHeader } from "../output/text.ts";

@@ -1,11 +1,11 @@
 /** `cotal watch`: prints an endpoint's events, or its records as they change. */
 import type { Command } from "commander";
 import { stopSignals } from "../../launcher/stop-signals.ts";
-import { setLongTimeout } from "../../shared/async/wait.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { type WatchOptions, watchEvents, watchRecords } from "../../shared/client/watch/watch.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { endpointToken } from "../../shared/protocol/endpoint/names.ts";
+import { setLongTimeout } from "../../shared/core/async/wait.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { type WatchOptions, watchEvents, watchRecords } from "../../shared/endpoints/client/watch.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { endpointToken } from "../../shared/endpoints/contract/wire/names.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { withSession } from "../connection/session.ts";
 import { Exit, UsageError, argument, wholeNumber } from "../exit.ts";

@@ -4,12 +4,12 @@
  * periodically, so the output also says how old it is and whether it is complete.
  */
 import type { Command } from "commander";
-import { isConcrete, matches } from "../../shared/protocol/base/channels.ts";
-import { effectiveConfig } from "../../shared/protocol/chat/channel-config.ts";
-import { isCode } from "../../shared/broker/errors.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import type { FeedAge, FeedMember } from "../../shared/protocol/api/delivery-shapes.ts";
-import { View } from "../../shared/protocol/endpoint/views.ts";
+import { isConcrete, matches } from "../../shared/core/contract/channels.ts";
+import { effectiveConfig } from "../../shared/messaging/contract/channel-config.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import type { FeedAge, FeedMember } from "../../shared/messaging/contract/delivery-shapes.ts";
+import { View } from "../../shared/endpoints/contract/wire/views.ts";
 import { patternArgument } from "../messaging/channel-names.ts";
 import { adminCredentials, namedCredentials, isOperator } from "../auth/identity.ts";
 import { type CommandClient, operatorCredentials, withClient } from "../connection/operator.ts";

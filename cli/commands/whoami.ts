@@ -1,9 +1,9 @@
 /** `cotal whoami`: shows the identity that a command with the same options would use. */
 import type { Command } from "commander";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { parseCreds, readCredsFile } from "../../shared/trust/creds.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import type { Item } from "../output/output.ts";
 import { type Invocation, handle } from "../program.ts";

@@ -7,14 +7,14 @@
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
-import { isExchangeError } from "../../shared/client/auth/exchange.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../shared/protocol/base/errors.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { isExchangeError } from "../../shared/identity/client/exchange.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../shared/core/contract/errors.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import type { Target } from "./target.ts";
-import { containerAdvice, deploymentOf, setupCommand } from "../../shared/trust/deployment.ts";
+import { containerAdvice, deploymentOf, setupCommand } from "../../shared/core/keys/deployment.ts";
 
 /** Calls `connect`. Without `credentials`, a rejected login is rethrown with no added advice. */
 export async function withConnectAdvice<T>(

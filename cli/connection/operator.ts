@@ -5,25 +5,25 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { z } from "zod";
-import { openConnection } from "../../shared/broker/connection/connect.ts";
-import { type Call, callOn } from "../../shared/client/rpc/caller.ts";
-import { type EndpointClient, createEndpointClient } from "../../shared/client/rpc/endpoint-client.ts";
-import { createTransport } from "../../shared/client/rpc/transport.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { type Call, callOn } from "../../shared/endpoints/client/caller.ts";
+import { type EndpointClient, createEndpointClient } from "../../shared/endpoints/client/endpoint-client.ts";
+import { createTransport } from "../../shared/endpoints/client/transport.ts";
 import {
   type ChannelMembers,
   type ChannelReached,
   readChannelMembers,
   readChannelReached,
-} from "../../shared/client/channels/members.ts";
-import { type Reads, createReads } from "../../shared/client/rpc/reads.ts";
-import { watchDenials } from "../../shared/client/session/denials.ts";
-import { type Credentials, identityConnectOptions } from "../../shared/client/auth/identity.ts";
-import { openIdentity } from "../../shared/client/auth/user-identity.ts";
-import type { AuthCommand, DeliveryCommand, ProvisionerCommand } from "../../shared/grants/commands.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+} from "../../shared/messaging/client/channels/members.ts";
+import { type Reads, createReads } from "../../shared/messaging/client/reads.ts";
+import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
+import { type Credentials, identityConnectOptions } from "../../shared/identity/client/identity.ts";
+import { openIdentity } from "../../shared/identity/client/user-identity.ts";
+import type { AuthCommand, DeliveryCommand, ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { knownSpaces } from "../../launcher/state-folder.ts";
 import { addSpaceAdvice, notRunningError, withConnectAdvice } from "./connect.ts";

@@ -7,8 +7,8 @@ import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../la
 import { findProject } from "../../launcher/project.ts";
 import { knownSpaces } from "../../launcher/state-folder.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { storedAuthMode } from "../../shared/trust/space-file.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 import { warn } from "./project-notices.ts";

@@ -6,13 +6,13 @@
  *    `join`) reconnect indefinitely.
  * 2. Session events that matter to the user are printed to standard error, once each.
  */
-import { connect } from "../../shared/client/session/session.ts";
-import type { SessionEvent } from "../../shared/client/session/events.ts";
-import type { SessionOptions } from "../../shared/client/session/options.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { isExchangeError } from "../../shared/client/auth/exchange.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
-import { type CotalError, ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { connect } from "../../shared/sdk/session/session.ts";
+import type { SessionEvent } from "../../shared/messaging/client/events.ts";
+import type { SessionOptions } from "../../shared/sdk/session/options.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { isExchangeError } from "../../shared/identity/client/exchange.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { type CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { withConnectAdvice, rejectedLoginError } from "./connect.ts";
 import type { Target } from "./target.ts";

@@ -5,11 +5,11 @@
  * A join link's secret is stored separately from the address and is never printed (§10).
  */
 import { resolve } from "node:path";
-import { type LinkSecret, parseJoinLink } from "../../shared/protocol/chat/join-link.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { spaceToken } from "../../shared/protocol/base/subjects.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
+import { type LinkSecret, parseJoinLink } from "../../shared/identity/contract/join-link.ts";
+import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { spaceToken } from "../../shared/core/contract/subjects.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { spaceOfDirectory } from "../../launcher/project-spaces.ts";
 import { DEFAULT_PORT, DEFAULT_SPACE, LOOPBACK, defaultState, readSavedSettings } from "../../launcher/state-folder.ts";

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { runningPlane } from "../../launcher/plane-record.ts";
 import { servesSpace } from "../../launcher/readyz.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { DAEMONS, type DaemonName, daemonsFor } from "../../shared/trust/daemons.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { DAEMONS, type DaemonName, daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
 import { checkLocalExchange } from "../auth/sign-in.ts";
 import { notRunningError } from "./connect.ts";

@@ -1,10 +1,10 @@
 /** Signs the CLI's user in to a console server, and answers its requests for a new bearer token or a report. */
 import { readFileSync } from "node:fs";
 import { z } from "zod";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
-import { fetchBounded } from "../../shared/http/fetch.ts";
-import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { fetchBounded } from "../../shared/core/fetch.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
 import { exchangeOnce } from "../auth/sign-in.ts";
 import type { Target } from "../connection/target.ts";
 import { CliPath, Failure, WithLoginKey, type LoginRequest, type OperatorReport, Topic } from "./messages.ts";

@@ -3,9 +3,9 @@
  * user in with a short-lived bearer token, and then polls for the server's requests to renew it.
  */
 import { z } from "zod";
-import { PendingAnswer } from "../../shared/protocol/api/delivery-status-shapes.ts";
-import { ExchangeAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { PendingAnswer } from "../../shared/messaging/contract/delivery-status-shapes.ts";
+import { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
 
 export const CliPath = {
   Login: "/cli/login",

@@ -1,7 +1,7 @@
 /** Starts a console server for one user. It is a separate program, so that it holds none of the CLI's credentials. */
 import { fork } from "node:child_process";
 import { programPath } from "../../launcher/program-path.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Target } from "../connection/target.ts";
 import type { Failure } from "./messages.ts";
 

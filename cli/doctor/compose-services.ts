@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from "node:fs";
 import { z } from "zod";
 import { Status } from "../../launcher/container/status.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { composeFile, containerAdvice } from "../../shared/trust/deployment.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { composeFile, containerAdvice } from "../../shared/core/keys/deployment.ts";
 import type { Target } from "../connection/target.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 
 const STATUS_MS = 10_000;
 const WARNING_RATIO = 0.8;

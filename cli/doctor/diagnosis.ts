@@ -7,14 +7,14 @@
  * 3. Only a check that ran to its end is listed as checked.
  */
 import { existsSync } from "node:fs";
-import { isCode } from "../../shared/broker/errors.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { ProvisionerCommand } from "../../shared/grants/commands.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
-import { protocolFindings } from "../../shared/protocol/endpoint/protocol-findings.ts";
-import { CheckAnswer, type Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
+import { ProvisionerCommand } from "../../shared/core/contract/command-names.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
+import { protocolFindings } from "../../shared/spaces/protocol-findings.ts";
+import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { brokerVersion, findBroker } from "../../launcher/broker-binary.ts";
 import { type ChildStatus, planeStatus } from "../../launcher/control.ts";
 import { TrustCommand, runTrust } from "../../launcher/trust-program.ts";
@@ -25,7 +25,7 @@ import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../co
 import { readLogin } from "../auth/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/protocol/api/exchange-shapes.ts";
+import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/identity/contract/exchange.ts";
 import { fetchSignInSettings } from "../oidc/select-provider.ts";
 import {
   OWN_ACTOR,
@@ -43,8 +43,8 @@ import { managerFindings } from "./manager-findings.ts";
 import { type OwnAgents, checkOwnAgents } from "./own-agents.ts";
 import type { Output } from "../output/output.ts";
 import { workflowFindings } from "./workflows.ts";
-import { isRenewalOverdue } from "../../shared/trust/lifetimes.ts";
-import { deploymentOf } from "../../shared/trust/deployment.ts";
+import { isRenewalOverdue } from "../../shared/core/keys/lifetimes.ts";
+import { deploymentOf } from "../../shared/core/keys/deployment.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];

@@ -1,5 +1,5 @@
 /** Prints a `cotal doctor` finding. */
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 

@@ -7,11 +7,11 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { z } from "zod";
-import { TIMINGS } from "../../shared/async/timings.ts";
-import { AuthCommand } from "../../shared/grants/commands.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { OperationListAnswer } from "../../shared/protocol/api/auth-shapes.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { TIMINGS } from "../../shared/core/async/timings.ts";
+import { AuthCommand } from "../../shared/core/contract/command-names.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { OperationListAnswer } from "../../shared/identity/contract/shapes.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { CommandClient } from "../connection/operator.ts";
 
 type Operation = z.infer<typeof OperationListAnswer>["operations"][number];

@@ -1,9 +1,9 @@
 /** Checks the managers and their agents. The operator sees counts, but no agent's name or log. */
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import { type ManagerInfo, StatusAnswer } from "../../shared/protocol/api/manager-shapes.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../shared/protocol/remote/remote-contract.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import { type ManagerInfo, StatusAnswer } from "../../shared/agents/contract/manager-shapes.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../shared/agents/contract/remote.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import { plural } from "../output/text.ts";
 import { type OwnAgents, silentManager } from "./own-agents.ts";

@@ -1,10 +1,10 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
 import { groupFindings } from "../../services/manager/personas/launch-check.ts";
-import { isCode } from "../../shared/broker/errors.ts";
-import { agentsOf } from "../../shared/client/agents/agents.ts";
-import type { AgentInfo, PersonaInfo } from "../../shared/protocol/api/manager-shapes.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import type { AgentInfo, PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { type CliSessionOptions, withSession } from "../connection/session.ts";
 import { withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import type { Note } from "./server-findings.ts";

@@ -1,14 +1,14 @@
 /** For `cotal status`: probes whether a service (a "plane" in §6.1) responds, using the operator's credential. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { openConnection } from "../../shared/broker/connection/connect.ts";
-import { watchDenials } from "../../shared/client/session/denials.ts";
-import { identityConnectOptions } from "../../shared/client/auth/identity.ts";
-import { probePlane } from "../../shared/client/presence/liveness-probe.ts";
-import { openIdentity } from "../../shared/client/auth/user-identity.ts";
-import type { Plane } from "../../shared/protocol/base/subjects.ts";
-import type { LivenessGrade } from "../../shared/protocol/chat/liveness.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
+import { identityConnectOptions } from "../../shared/identity/client/identity.ts";
+import { probePlane } from "../../shared/messaging/client/presence/liveness-probe.ts";
+import { openIdentity } from "../../shared/identity/client/user-identity.ts";
+import type { Plane } from "../../shared/core/contract/subjects.ts";
+import type { LivenessGrade } from "../../shared/messaging/contract/liveness.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 
 export type LivenessTarget = { readonly state: string; readonly space: string; readonly server: string };
 

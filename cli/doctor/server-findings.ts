@@ -3,10 +3,10 @@
  * interval, an unfinished key rotation, or no response.
  */
 import { z } from "zod";
-import { assertBrokerVersion, compareVersions } from "../../shared/broker/connection/minimum-version.ts";
-import { type ServerLimits, serverLimitProblems } from "../../shared/grants/size-limits.ts";
-import { CotalError } from "../../shared/protocol/base/errors.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { assertBrokerVersion, compareVersions } from "../../shared/core/broker/connection/minimum-version.ts";
+import { type ServerLimits, serverLimitProblems } from "../../shared/profiles/size-limits.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 
 const Servers = z.looseObject({
   servers: z.array(

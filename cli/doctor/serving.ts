@@ -1,7 +1,7 @@
 /** Finds Serving services that cannot complete commands, or that will soon refuse them. */
-import { ServingCommand } from "../../shared/grants/serving-commands.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { ServicesAnswer } from "../../shared/protocol/serving/contract.ts";
+import { ServingCommand } from "../../shared/serving/contract/command-names.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { ServicesAnswer } from "../../shared/serving/contract/commands.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import { askServing } from "../serving/ask.ts";
 

@@ -3,15 +3,15 @@
  * lists one that was killed, and not yet one that has just started.
  */
 import { runningPlane } from "../../launcher/plane-record.ts";
-import { isCode } from "../../shared/broker/errors.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { DAEMONS, type DaemonName } from "../../shared/trust/daemons.ts";
-import { containerAdvice, deploymentOf, deploysDaemon } from "../../shared/trust/deployment.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { DAEMONS, type DaemonName } from "../../shared/identity/keys/daemons.ts";
+import { containerAdvice, deploymentOf, deploysDaemon } from "../../shared/core/keys/deployment.ts";
 import type { CommandClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 import { retryWhileRegistering, waitForLocalDaemon } from "../connection/wait-for-space.ts";
 import { toDisplayError } from "../output/system-errors.ts";
-import { isExchangeError } from "../../shared/client/auth/exchange.ts";
+import { isExchangeError } from "../../shared/identity/client/exchange.ts";
 
 export type OptionalDaemon = "manager" | "workflow" | "serving";
 

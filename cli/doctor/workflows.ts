@@ -1,6 +1,6 @@
 /** Finds workflow runs that are paused, or that are being retried after repeated faults. */
-import { runsOf } from "../../shared/client/runs/runs.ts";
-import type { Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { runsOf } from "../../shared/workflows/client/runs.ts";
+import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { CommandClient } from "../connection/operator.ts";
 
 const MAX_LISTED = 10;

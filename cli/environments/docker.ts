@@ -6,7 +6,7 @@
  * 2. A container stops at its expiry, or after five minutes without a bootstrap file, even if its creator was killed.
  */
 import { execFile } from "node:child_process";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { oneLine } from "../output/text.ts";
 import type { EnvironmentInfo, EnvironmentProvider, EnvironmentRequest } from "./provider.ts";
 

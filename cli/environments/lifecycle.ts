@@ -8,22 +8,22 @@
  * 3. Removal destroys the environment even if the space cannot be reached, but then reports that as a failure.
  */
 import { randomBytes } from "node:crypto";
-import { formatPersona } from "../../shared/agents/persona-file.ts";
-import type { Persona } from "../../shared/agents/persona.ts";
-import { pause } from "../../shared/async/wait.ts";
-import type { AgentInfo, Agents } from "../../shared/client/agents/index.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import type { Call } from "../../shared/client/rpc/caller.ts";
-import { CotalError, ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
+import { formatPersona } from "../../shared/agents/files/persona-file.ts";
+import type { Persona } from "../../shared/agents/files/persona.ts";
+import { pause } from "../../shared/core/async/wait.ts";
+import type { AgentInfo, Agents } from "../../shared/agents/client/index.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../shared/endpoints/client/caller.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
   type BootstrapFile,
   Admitted,
-} from "../../shared/protocol/remote/authority-contract.ts";
-import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/protocol/remote/remote-contract.ts";
-import { newAgentSecret } from "../../shared/service/managed-identities.ts";
+} from "../../shared/identity/contract/authorities.ts";
+import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/agents/contract/remote.ts";
+import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
 import { oneLine } from "../output/text.ts";
 import type { EnvironmentInfo, EnvironmentProvider } from "./provider.ts";
 

@@ -10,7 +10,7 @@ import {
   type SentError,
   toSentError,
 } from "../../services/manager/remote/messages.ts";
-import { CotalError, ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 

@@ -11,14 +11,14 @@ import {
   exchangeResponseError,
   invalidResponseError,
   post,
-} from "../../shared/client/auth/exchange.ts";
-import type { UserCredentials } from "../../shared/client/auth/identity.ts";
-import { addBuiltinEndpoint } from "../../shared/client/rpc/builtin-digests.ts";
-import { readTextFile } from "../../shared/files/text.ts";
-import { CotalError, badRequest } from "../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { AUTHORITY_ENDED } from "../../shared/protocol/ledger/authority-rows.ts";
+} from "../../shared/identity/client/exchange.ts";
+import type { UserCredentials } from "../../shared/identity/client/identity.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import { CotalError, badRequest } from "../../shared/core/contract/errors.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { AUTHORITY_ENDED } from "../../shared/identity/rows/authorities.ts";
 import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
@@ -26,8 +26,8 @@ import {
   AuthorityPath,
   BootstrapFile,
   Registration,
-} from "../../shared/protocol/remote/authority-contract.ts";
-import { writePrivateInSharedFolder } from "../../shared/trust/folder.ts";
+} from "../../shared/identity/contract/authorities.ts";
+import { writePrivateInSharedFolder } from "../../shared/identity/keys/folder.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";
 import type { Target } from "../connection/target.ts";
 

@@ -1,12 +1,12 @@
 /** For `cotal mcp`: looks up the broker's current address and the agent's credentials and permissions. */
 import { existsSync } from "node:fs";
 import { runningPlane } from "../../launcher/plane-record.ts";
-import type { Credentials } from "../../shared/client/auth/identity.ts";
+import type { Credentials } from "../../shared/identity/client/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { CapabilityName } from "../../shared/protocol/endpoint/capabilities.ts";
-import { parseCreds, readCredsFile } from "../../shared/trust/creds.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";
+import { parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { memberCredentials } from "../auth/identity.ts";
 import { EVERY_CHANNEL } from "../auth/minting.ts";
 import { exchangeOnce, isUserSpace } from "../auth/sign-in.ts";

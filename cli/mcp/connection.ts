@@ -1,13 +1,13 @@
 /** Opens one session for `cotal mcp` and joins its channels. */
-import type { SessionEvent } from "../../shared/client/session/events.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { DeliveryCommand } from "../../shared/grants/commands.ts";
+import type { SessionEvent } from "../../shared/messaging/client/events.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { DeliveryCommand } from "../../shared/core/contract/command-names.ts";
 import { createBatchInbox } from "../../shared/mcp/inbox.ts";
 import type { Agent } from "../../shared/mcp/tool.ts";
-import { containedIn } from "../../shared/protocol/base/channels.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+import { containedIn } from "../../shared/core/contract/channels.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { DEFAULT_CHANNELS, EVERY_CHANNEL } from "../auth/minting.ts";
 import { openSession } from "../connection/session.ts";
 import { activeMemberships } from "../messaging/memberships.ts";

@@ -5,17 +5,17 @@
  * address, the actor's lifecycle or its permissions have changed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { backoffDelay } from "../../shared/async/backoff.ts";
-import { within } from "../../shared/client/session/shutdown.ts";
+import { backoffDelay } from "../../shared/core/async/backoff.ts";
+import { within } from "../../shared/messaging/client/shutdown.ts";
 import type { AgentSource } from "../../shared/mcp/server.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { toDisplayError } from "../output/system-errors.ts";
 import { oneLine } from "../output/text.ts";
 import { type Access, type McpOptions, lookUpAccess } from "./access.ts";
 import { type AgentConnection, connectAgent } from "./connection.ts";
-import { containerAdvice } from "../../shared/trust/deployment.ts";
+import { containerAdvice } from "../../shared/core/keys/deployment.ts";
 
 /** How long the MCP handshake waits for the first connection. Codex allows 10 s for the whole start-up. */
 const STARTUP_WAIT_MS = 4000;

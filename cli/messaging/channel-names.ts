@@ -2,7 +2,7 @@
  * Parses channel arguments. A leading `#` is optional, and invalid characters become `_` (§3). A rewritten name is
  * reported, because different inputs can map to the same channel.
  */
-import { type ChannelOptions, channelPattern, concreteChannel } from "../../shared/protocol/base/channels.ts";
+import { type ChannelOptions, channelPattern, concreteChannel } from "../../shared/core/contract/channels.ts";
 import { argument } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";

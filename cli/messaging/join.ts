@@ -1,8 +1,8 @@
 /** Joins channels and reports whether each join is live or durable (§7). */
-import type { Joined } from "../../shared/client/channels/channel-state.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { containedIn } from "../../shared/protocol/base/channels.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import type { Joined } from "../../shared/messaging/client/channels/channel-state.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { containedIn } from "../../shared/core/contract/channels.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { DEFAULT_CHANNELS } from "../auth/minting.ts";
 import type { Output } from "../output/output.ts";
 

@@ -5,11 +5,11 @@
  * messages return to the inbox. Output left unread in a pipe's buffer cannot be detected, and counts as delivered.
  */
 import { stopSignals } from "../../launcher/stop-signals.ts";
-import { unlessAborted, setLongTimeout } from "../../shared/async/wait.ts";
-import type { InboxItem } from "../../shared/client/inbox/item.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { matches } from "../../shared/protocol/base/channels.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { unlessAborted, setLongTimeout } from "../../shared/core/async/wait.ts";
+import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { matches } from "../../shared/core/contract/channels.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { Exit } from "../exit.ts";
 import { printMessage } from "../output/messages.ts";
 import { type Output, outputFailureSignal, writeErrorExit } from "../output/output.ts";

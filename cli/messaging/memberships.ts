@@ -1,5 +1,5 @@
 /** Pages through the caller's durable memberships (§7), skipping those it has left. */
-import { DurableListAnswer, type Membership } from "../../shared/protocol/api/delivery-shapes.ts";
+import { DurableListAnswer, type Membership } from "../../shared/messaging/contract/delivery-shapes.ts";
 
 /** `readPage` calls `durable-list`. */
 export async function* activeMemberships(

@@ -5,15 +5,15 @@
  * Invariant: a name that belongs to one of the sender's own actors never resolves to another owner's peer.
  */
 import { existsSync } from "node:fs";
-import { isCode } from "../../shared/broker/errors.ts";
-import { parseAddress, resolveRecipient } from "../../shared/client/publish/recipient.ts";
-import type { Session } from "../../shared/client/session/types.ts";
-import { AuthCommand } from "../../shared/grants/commands.ts";
-import { ActorListAnswer } from "../../shared/protocol/api/auth-shapes.ts";
-import { defaultAgentName } from "../../shared/protocol/base/agent-names.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm, parseDotForm } from "../../shared/protocol/base/principals.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
+import { AuthCommand } from "../../shared/core/contract/command-names.ts";
+import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
+import { defaultAgentName } from "../../shared/core/contract/agent-names.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type Principal, dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { isUserSpace } from "../auth/sign-in.ts";
 import { storedIdentities } from "../auth/stored-identities.ts";
 import { operatorCredentials, withClient } from "../connection/operator.ts";

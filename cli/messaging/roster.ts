@@ -1,8 +1,8 @@
 /** Reads the complete roster without opening a session. */
-import { createEvents } from "../../shared/client/session/events.ts";
-import type { Reads } from "../../shared/client/rpc/reads.ts";
-import { readRoster } from "../../shared/client/presence/roster.ts";
-import type { RosterEntry } from "../../shared/protocol/chat/presence.ts";
+import { createEvents } from "../../shared/messaging/client/events.ts";
+import type { Reads } from "../../shared/messaging/client/reads.ts";
+import { readRoster } from "../../shared/messaging/client/presence/roster.ts";
+import type { RosterEntry } from "../../shared/messaging/contract/presence.ts";
 
 export type Roster = {
   readonly entries: readonly RosterEntry[];

@@ -1,7 +1,7 @@
 /** Reads the message text and prints the result for `send`, `dm` and `ask`. */
-import { describeAudience } from "../../shared/client/publish/audience.ts";
-import type { Sent } from "../../shared/client/session/types.ts";
-import { readStdinText } from "../../shared/files/text.ts";
+import { describeAudience } from "../../shared/messaging/client/publish/audience.ts";
+import type { Sent } from "../../shared/sdk/session/types.ts";
+import { readStdinText } from "../../shared/core/text-file.ts";
 import { UsageError } from "../exit.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";

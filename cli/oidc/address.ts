@@ -3,7 +3,7 @@
  *
  * Only https URLs, or http on the loopback interface, are fetched or opened in a browser.
  */
-import { badRequest } from "../../shared/protocol/base/errors.ts";
+import { badRequest } from "../../shared/core/contract/errors.ts";
 
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "[::1]" || /^127(?:\.\d{1,3}){3}$/.test(host);

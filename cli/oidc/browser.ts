@@ -5,8 +5,8 @@
  * Tokens are returned only after `id-token.ts` has verified the ID token.
  */
 import * as oidc from "openid-client";
-import { withTimeout } from "../../shared/async/wait.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import { withTimeout } from "../../shared/core/async/wait.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { safeAddress } from "./address.ts";
 import { providerResponseError } from "./errors.ts";
 import { checkIdToken, providerKeys } from "./id-token.ts";

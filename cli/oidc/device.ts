@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import * as oidc from "openid-client";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
 import { safeAddress } from "./address.ts";
 import { providerResponseError } from "./errors.ts";
 import { checkIdToken, providerKeys } from "./id-token.ts";

@@ -9,7 +9,7 @@
  */
 import { timingSafeEqual } from "node:crypto";
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 
 const HOST = "127.0.0.1";
 const CALLBACK_PATH = "/callback";

@@ -7,9 +7,9 @@
  * 3. Requests have a timeout, responses have a size limit, and redirects are not followed.
  */
 import * as oidc from "openid-client";
-import { fetchBounded } from "../../shared/http/fetch.ts";
-import { CotalError } from "../../shared/protocol/base/errors.ts";
-import { isObject, parseJson } from "../../shared/protocol/base/json.ts";
+import { fetchBounded } from "../../shared/core/fetch.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
+import { isObject, parseJson } from "../../shared/core/contract/json.ts";
 import { isLoopback, issuerAddress, safeAddress } from "./address.ts";
 import { providerResponseError, issuerMismatchError, toProviderError } from "./errors.ts";
 

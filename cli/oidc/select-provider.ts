@@ -3,9 +3,9 @@
  *
  * The client ID advertised by an exchange is used only with the issuer that it advertises.
  */
-import { type ExchangeAt, getPublic, exchangeResponseError } from "../../shared/client/auth/exchange.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { ExchangePath, SignInAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
+import { type ExchangeAt, getPublic, exchangeResponseError } from "../../shared/identity/client/exchange.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { ExchangePath, SignInAnswer } from "../../shared/identity/contract/exchange.ts";
 import { UsageError } from "../exit.ts";
 import type { OidcProviderOptions } from "./provider.ts";
 

@@ -3,10 +3,10 @@
  *
  * `kind` (§4) and `from.id` come from the NATS subject and are verified. `from.name` is the sender's own claim.
  */
-import type { InboxItem } from "../../shared/client/inbox/item.ts";
-import { describeNotice, peerLabel } from "../../shared/client/publish/peer-label.ts";
-import { MessageKind } from "../../shared/protocol/chat/message.ts";
-import { AUTOMATIC_PART } from "../../shared/protocol/chat/parts.ts";
+import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
+import { describeNotice, peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
+import { MessageKind } from "../../shared/messaging/contract/message.ts";
+import { AUTOMATIC_PART } from "../../shared/messaging/contract/parts.ts";
 import type { Item, Output, WriteResult } from "./output.ts";
 import { indented, oneLine } from "./text.ts";
 

@@ -7,8 +7,8 @@
  * 3. A closed output (`| head`) exits quietly. A command that needs to clean up first uses `outputFailureSignal`.
  */
 import { styleText } from "node:util";
-import { type CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { wellFormedJson } from "../../shared/protocol/base/json.ts";
+import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { wellFormedJson } from "../../shared/core/contract/json.ts";
 import { Exit, UsageError } from "../exit.ts";
 import { oneLine } from "./text.ts";
 

@@ -1,6 +1,6 @@
 /** Labels the peers in a listing, showing owner tokens only where they are needed to tell peers apart. */
-import { peerLabel } from "../../shared/client/publish/peer-label.ts";
-import { parseDotForm } from "../../shared/protocol/base/principals.ts";
+import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
+import { parseDotForm } from "../../shared/core/contract/principals.ts";
 import { oneLine } from "./text.ts";
 
 export type PeerLabels = {

@@ -1,5 +1,5 @@
 /** Maps common file system errors to errors with a next step, so that they are not reported as `internal`. */
-import { CotalError, ErrorCode, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
 
 type Fault = { readonly code: ErrorCode; readonly what: string; readonly next: string };
 

@@ -3,11 +3,11 @@
  * profile: the JSON file that `cotal serving policy` writes, which is unrelated to a credential's permission profile.
  */
 import type { Command } from "commander";
-import { readTextFile } from "../../shared/files/text.ts";
-import { HEX } from "../../shared/protocol/serving/codec.ts";
-import type { CallerProfile, OperationStatus, Receipt } from "../../shared/protocol/serving/http-shapes.ts";
-import type { Phase } from "../../shared/protocol/serving/records.ts";
-import { ServingClient } from "../../shared/serving/client.ts";
+import { readTextFile } from "../../shared/core/text-file.ts";
+import { HEX } from "../../shared/serving/contract/codec.ts";
+import type { CallerProfile, OperationStatus, Receipt } from "../../shared/serving/contract/http-shapes.ts";
+import type { Phase } from "../../shared/serving/rows/records.ts";
+import { ServingClient } from "../../shared/serving/client/client.ts";
 import { Exit, UsageError, argument, collectList } from "../exit.ts";
 import { durationOption, parseUserJson } from "../json-argument.ts";
 import { examples } from "../output/help.ts";

@@ -12,10 +12,10 @@ import {
   OperatorReport,
   type Topic,
 } from "../../cli/console/messages.ts";
-import { deferred } from "../../shared/async/deferred.ts";
-import { waitAtMost } from "../../shared/async/wait.ts";
-import type { SessionCredentials } from "../../shared/client/index.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { deferred } from "../../shared/core/async/deferred.ts";
+import { waitAtMost } from "../../shared/core/async/wait.ts";
+import type { SessionCredentials } from "../../shared/sdk/index.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { type Login, type Logins, newSecret, signedOutError } from "./logins.ts";
 
 /** How long a poll stays open while there is no request for the command. */

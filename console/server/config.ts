@@ -1,6 +1,6 @@
 /** Settings of the console server. */
-import { type SettingValues, defineConfig, setting } from "../../shared/daemon/config.ts";
-import { brokerAddresses, line, list, listenPort, urlOf, wholeNumber } from "../../shared/daemon/settings.ts";
+import { type SettingValues, defineConfig, setting } from "../../shared/daemon/process/config.ts";
+import { brokerAddresses, line, list, listenPort, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 
 const SETTINGS = {
   servers: setting({

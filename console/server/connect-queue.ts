@@ -4,7 +4,7 @@
  * is refused only if its own source has too many waiting.
  */
 import pLimit, { type LimitFunction } from "p-limit";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 
 const MAX_CONNECTING = 16;
 const MAX_CONNECTING_PER_SOURCE = 4;

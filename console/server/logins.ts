@@ -10,10 +10,10 @@
 import { randomBytes } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { OperatorReport } from "../../cli/console/messages.ts";
-import { isCode } from "../../shared/broker/errors.ts";
-import type { Attachment } from "../../shared/client/agents/index.ts";
-import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/client/index.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import type { Attachment } from "../../shared/agents/client/index.ts";
+import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/sdk/index.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { ConsoleSettings } from "./config.ts";
 import { createConnectQueue } from "./connect-queue.ts";
 

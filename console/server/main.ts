@@ -1,5 +1,5 @@
 /** The console server. `cotal console` starts it as a child process, and compose runs it as a service. */
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { loadAssets } from "./assets.ts";
 import { consoleConfig } from "./config.ts";
 import { startConsole } from "./server.ts";

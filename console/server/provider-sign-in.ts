@@ -17,7 +17,7 @@ import {
 } from "../../cli/oidc/provider.ts";
 import { isDue } from "../../cli/oidc/renew.ts";
 import { selectProvider } from "../../cli/oidc/select-provider.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import { readCookie, setCookie } from "./cookies.ts";
 import { type Logins, newSecret, signedOutError } from "./logins.ts";
 

@@ -2,8 +2,8 @@
  * Limits the rate of requests. A signed-in browser is counted by its actor, and anything else by its
  * address. Clients behind a proxy share an address, so those who have not signed in cannot slow down those who have.
  */
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { createBuckets } from "../../shared/serve/token-buckets.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
 import type { ConsoleSettings } from "./config.ts";
 
 const MAX_KEYS = 10_000;

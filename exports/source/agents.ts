@@ -1,1 +1,1 @@
-export * from "../../shared/client/agents/index.ts";
+export * from "../../shared/agents/client/index.ts";

@@ -1,1 +1,1 @@
-export * from "../../shared/client/index.ts";
+export * from "../../shared/sdk/index.ts";

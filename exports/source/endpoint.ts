@@ -1,1 +1,1 @@
-export * from "../../shared/endpoint/index.ts";
+export * from "../../shared/sdk/endpoint/index.ts";

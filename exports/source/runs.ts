@@ -1,1 +1,1 @@
-export * from "../../shared/client/runs/index.ts";
+export * from "../../shared/workflows/client/index.ts";

@@ -7,7 +7,7 @@
  */
 import { type RequestListener, type ServerResponse, createServer, request as httpRequest } from "node:http";
 import { pipeline } from "node:stream";
-import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
+import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
 import { connector, forwardingServer } from "./forward.ts";
 import { metricsText, readStatus, watchPrometheus } from "./status.ts";
 

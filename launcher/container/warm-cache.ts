@@ -3,7 +3,7 @@
  * Node keeps a separate cache per user and per set of V8 flags, so both must be the same as at run time.
  */
 import { spawnSync } from "node:child_process";
-import { DAEMONS, DAEMON_NAMES } from "../../shared/trust/daemons.ts";
+import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 
 const INVALID_SETTING = { COTAL_DRAIN_MS: "none" };
 const INVALID_SETTING_EXIT = 2;

@@ -111,6 +111,6 @@ export function isProductSource(file: string): boolean {
 
 /** The repository path that an import refers to, or `undefined` for another package. */
 export function resolveImport(file: string, specifier: string): string | undefined {
-  if (specifier === "cotal") return "shared/client/index.ts";
+  if (specifier === "cotal") return "shared/sdk/index.ts";
   return specifier.startsWith(".") ? posix.join(posix.dirname(file), specifier) : undefined;
 }

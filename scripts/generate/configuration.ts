@@ -1,18 +1,18 @@
 /**
  * Generates docs/reference/settings.md: daemon settings, CLI environment variables and the layout of the state directory.
  */
-import { KeyFile, LedgerFile, REQUESTER_FILE } from "../../shared/trust/daemon-folder.ts";
-import { DAEMONS, DAEMON_NAMES, type DaemonName, hasSigningKeys } from "../../shared/trust/daemons.ts";
+import { KeyFile, LedgerFile, REQUESTER_FILE } from "../../shared/identity/keys/daemon-folder.ts";
+import { DAEMONS, DAEMON_NAMES, type DaemonName, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { loginPath } from "../../cli/auth/login-file.ts";
 import { DEFAULT_PORT, planePaths } from "../../launcher/state-folder.ts";
 import { consoleConfig } from "../../console/server/config.ts";
 import { authConfig } from "../../services/auth/config.ts";
 import { deliveryConfig } from "../../services/delivery/config.ts";
 import { provisionerConfig } from "../../services/provisioner/config.ts";
-import { type Config, describeConfig } from "../../shared/daemon/config.ts";
-import { AuthFile } from "../../shared/trust/auth-folder.ts";
-import { DeliveryFile } from "../../shared/trust/delivery-folder.ts";
-import { ProvisionerFile, trustPaths } from "../../shared/trust/folder.ts";
+import { type Config, describeConfig } from "../../shared/daemon/process/config.ts";
+import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
+import { DeliveryFile } from "../../shared/identity/keys/delivery-folder.ts";
+import { ProvisionerFile, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { Generated } from "./generated.ts";
 import { code, table } from "./markdown.ts";
 import { servingConfig } from "../../services/serving/config.ts";

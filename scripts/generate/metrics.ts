@@ -4,7 +4,7 @@
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { HOLE, child, children, literalText, parseSource, walk } from "../check/source.ts";
 import { type Generated, ROOT } from "./generated.ts";
 import { code, page, table } from "./markdown.ts";

@@ -1,9 +1,9 @@
 /** Generates docs/security/profiles.md from the permission matrix in shared/grants. */
-import { type BuiltProfile, PROFILES, isBuilt, type ProfileName, profileRows } from "../../shared/grants/matrix.ts";
-import { pairedDeny } from "../../shared/grants/permissions.ts";
-import type { Row } from "../../shared/grants/row.ts";
-import { SYSTEM_EXPORT, storeExports } from "../../shared/grants/exports.ts";
-import { AuthenticationKind, VIEWS } from "../../shared/protocol/endpoint/views.ts";
+import { type BuiltProfile, PROFILES, isBuilt, type ProfileName, profileRows } from "../../shared/profiles/matrix.ts";
+import { pairedDeny } from "../../shared/profiles/permissions.ts";
+import type { Row } from "../../shared/core/contract/permission-row.ts";
+import { SYSTEM_EXPORT, storeExports } from "../../shared/core/contract/exports.ts";
+import { AuthenticationKind, VIEWS } from "../../shared/endpoints/contract/wire/views.ts";
 import { EXAMPLE_HOLDERS } from "./example-holders.ts";
 import type { Generated } from "./generated.ts";
 import { code, duration, table } from "./markdown.ts";

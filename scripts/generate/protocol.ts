@@ -1,8 +1,8 @@
 /** Generates the schema limits and keywords at the end of the protocol reference. The text above is edited by hand. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { KEYWORDS } from "../../shared/protocol/contract/keywords.ts";
-import { SchemaLimit } from "../../shared/protocol/contract/limits.ts";
+import { KEYWORDS } from "../../shared/endpoints/contract/schema/keywords.ts";
+import { SchemaLimit } from "../../shared/endpoints/contract/schema/limits.ts";
 import { type Generated, ROOT } from "./generated.ts";
 import { code, table } from "./markdown.ts";
 

@@ -6,20 +6,20 @@
  * take-request.json, and it counts string lengths in code points rather than UTF-16 units.
  */
 import { z } from "zod";
-import { AnycastNotice, AnycastStatus, TakeReply, TakeRequest } from "../../shared/protocol/chat/anycast.ts";
-import { ChannelConfig, ChannelDefaults } from "../../shared/protocol/chat/channel-config.ts";
-import { EndpointEvent, EndpointReply, EndpointRequest } from "../../shared/protocol/endpoint/envelope.ts";
-import { SpaceSettings } from "../../shared/protocol/chat/space-settings.ts";
-import { LivenessAnswer } from "../../shared/protocol/chat/liveness.ts";
-import { CotalMessage, EndpointRef } from "../../shared/protocol/chat/message.ts";
-import { ArtifactPart, DataPart, ExtensionPart, Part, TextPart } from "../../shared/protocol/chat/parts.ts";
+import { AnycastNotice, AnycastStatus, TakeReply, TakeRequest } from "../../shared/messaging/contract/anycast.ts";
+import { ChannelConfig, ChannelDefaults } from "../../shared/messaging/contract/channel-config.ts";
+import { EndpointEvent, EndpointReply, EndpointRequest } from "../../shared/endpoints/contract/wire/envelope.ts";
+import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
+import { LivenessAnswer } from "../../shared/messaging/contract/liveness.ts";
+import { CotalMessage, EndpointRef } from "../../shared/messaging/contract/message.ts";
+import { ArtifactPart, DataPart, ExtensionPart, Part, TextPart } from "../../shared/messaging/contract/parts.ts";
 import {
   AgentCard,
   AgentSkill,
   Presence,
   PresenceCondition,
   PresenceRuntime,
-} from "../../shared/protocol/chat/presence.ts";
+} from "../../shared/messaging/contract/presence.ts";
 import { type Generated } from "./generated.ts";
 
 export const SCHEMA_FOLDER = "docs/schema";

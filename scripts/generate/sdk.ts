@@ -4,16 +4,16 @@ import type { Generated } from "./generated.ts";
 import { code, codeBlock, page, table } from "./markdown.ts";
 
 const ENTRY_POINTS = [
-  ["cotal", "shared/client/index.ts", "Connect, [send and receive messages](../guides/sdk.md), and call endpoints."],
-  ["cotal/endpoint", "shared/endpoint/index.ts", "Declare and [host an endpoint](../guides/endpoints.md)."],
+  ["cotal", "shared/sdk/index.ts", "Connect, [send and receive messages](../guides/sdk.md), and call endpoints."],
+  ["cotal/endpoint", "shared/sdk/endpoint/index.ts", "Declare and [host an endpoint](../guides/endpoints.md)."],
   [
     "cotal/signing",
-    "shared/client/signing/index.ts",
+    "shared/delegation/client/index.ts",
     "Sign and verify JSON documents (artifacts), such as [handles](../guides/handles.md) and [receipts](../guides/receipts.md).",
   ],
-  ["cotal/runs", "shared/client/runs/index.ts", "Start and control [workflow runs](../guides/workflows.md)."],
+  ["cotal/runs", "shared/workflows/client/index.ts", "Start and control [workflow runs](../guides/workflows.md)."],
   ["cotal/serving", "shared/serving/index.ts", "Send and handle [signed commands over HTTP](../guides/serving.md)."],
-  ["cotal/agents", "shared/client/agents/index.ts", "Spawn and control [managed agents](../guides/teams.md)."],
+  ["cotal/agents", "shared/agents/client/index.ts", "Spawn and control [managed agents](../guides/teams.md)."],
   ["cotal/signed-in", "cli/signed-in.ts", "Connect with the sign-in that the CLI has stored."],
 ] as const;
 

@@ -1,8 +1,8 @@
 /** Generates the OpenAPI document and the table of refusals of `/serving/v1`. */
 import { z } from "zod";
-import * as shape from "../../shared/protocol/serving/http-shapes.ts";
-import { DEFINITION } from "../../shared/protocol/serving/records.ts";
-import { REFUSALS } from "../../shared/protocol/serving/refusals.ts";
+import * as shape from "../../shared/serving/contract/http-shapes.ts";
+import { DEFINITION } from "../../shared/serving/rows/records.ts";
+import { REFUSALS } from "../../shared/serving/contract/refusals.ts";
 import type { Generated } from "./generated.ts";
 
 const { CommandRequest, ReadRequest, Discovery, Receipt, OperationStatus, Disposition, RefusalBody } = shape;

@@ -10,7 +10,7 @@ import { managerConfig } from "../../services/manager/config.ts";
 import { provisionerConfig } from "../../services/provisioner/config.ts";
 import { servingConfig } from "../../services/serving/config.ts";
 import { workflowConfig } from "../../services/workflow/config.ts";
-import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/trust/daemons.ts";
+import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/identity/keys/daemons.ts";
 import { type Cluster, NAMESPACE } from "./api-server.ts";
 import { type PodSpec, RELEASE, type Release, environment } from "./release.ts";
 

@@ -1,7 +1,7 @@
 /** Assigns every test file to exactly one Vitest project. See docs/development/testing.md. */
 import { availableParallelism } from "node:os";
 import type { TestProjectInlineConfiguration } from "vitest/config";
-import { TIMINGS_VARIABLE } from "../../shared/async/timings.ts";
+import { TIMINGS_VARIABLE } from "../../shared/core/async/timings.ts";
 
 /** Tests that kill processes or fail writes, and wait for recovery. */
 const CRASH = [

@@ -1,15 +1,15 @@
 /**
  * Handlers of the `auth` endpoint, which the operator and other daemons call. The broker enforces who may call each
- * command (`shared/grants/commands.ts`).
+ * command (`shared/core/contract/command-names.ts`).
  */
-import { AuthCommand as Name } from "../../shared/grants/commands.ts";
-import type { PrincipalConnections } from "../../shared/broker/cluster/principal-connections.ts";
-import { principal } from "../../shared/protocol/base/principals.ts";
-import { AUTH_CLUSTER } from "../../shared/protocol/api/auth-contract.ts";
-import type { ActorGrantArgs, ActorNarrowArgs, PublicActor } from "../../shared/protocol/api/auth-shapes.ts";
-import type { ActorRow } from "../../shared/protocol/ledger/actor-rows.ts";
-import { type HandlerTable, type Handlers, handlersOf } from "../../shared/serve/serve.ts";
-import { ownerToken } from "../../shared/trust/owner.ts";
+import { AuthCommand as Name } from "../../shared/core/contract/command-names.ts";
+import type { PrincipalConnections } from "../../shared/core/broker/cluster/principal-connections.ts";
+import { principal } from "../../shared/core/contract/principals.ts";
+import { AUTH_CLUSTER } from "../../shared/identity/contract/commands.ts";
+import type { ActorGrantArgs, ActorNarrowArgs, PublicActor } from "../../shared/identity/contract/shapes.ts";
+import type { ActorRow } from "../../shared/identity/rows/actors.ts";
+import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
+import { ownerToken } from "../../shared/identity/keys/owner.ts";
 import type { ActorAdministration, UpdatedActor } from "./plane/authority-type.ts";
 import type { ForwardingHandlers } from "./plane/forwarding.ts";
 import type { ManagedHandlers } from "./managed/commands.ts";

@@ -1,19 +1,19 @@
 /** Settings of the auth service. */
-import { defineServiceConfig } from "../../shared/service/config.ts";
-import { setting } from "../../shared/daemon/config.ts";
-import { line, list, listenPort, oneOf, onOff, urlOf, wholeNumber } from "../../shared/daemon/settings.ts";
-import { LIFECYCLE_UID } from "../../shared/protocol/base/grammar.ts";
+import { defineServiceConfig } from "../../shared/daemon/config.ts";
+import { setting } from "../../shared/daemon/process/config.ts";
+import { line, list, listenPort, oneOf, onOff, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
 import { DEFAULT_MAX_IN_FLIGHT } from "./edge/callout.ts";
 import { DEFAULT_LIMIT_SIZES } from "./edge/connect-limits.ts";
 import { DEFAULT_MAX_EXCHANGES } from "./edge/exchange.ts";
-import { MAX_CHAT_SLOTS } from "../../shared/protocol/ledger/chat-rows.ts";
+import { MAX_CHAT_SLOTS } from "../../shared/identity/rows/chat-sessions.ts";
 import { DEFAULT_ALGORITHMS } from "./edge/idp.ts";
 import { TLS_SETTING } from "./edge/face-tls.ts";
 import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
 import { FACE_SETTING, type PublicEntry, networks, publicEntries } from "./public-faces.ts";
-import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
+import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
 const RATE_NOTE = "That many may also arrive at once. Counted per process and space.";

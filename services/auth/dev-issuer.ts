@@ -11,13 +11,13 @@
  * 3. Its tokens are verified like those of any other issuer (`edge/idp.ts`).
  */
 import { type JWK, SignJWT, createLocalJWKSet, importJWK } from "jose";
-import { ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
-import { jsonObject } from "../../shared/trust/nats-jwt.ts";
+import { ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
+import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
 import type { FaceRoute } from "./edge/http.ts";
 import { type IdentityProvider, ProofFault, createIdentityProvider } from "./edge/idp.ts";
-import { type Principal, principal } from "../../shared/protocol/base/principals.ts";
-import { ownerToken } from "../../shared/trust/owner.ts";
+import { type Principal, principal } from "../../shared/core/contract/principals.ts";
+import { ownerToken } from "../../shared/identity/keys/owner.ts";
 import type { AuthKeys } from "./keys.ts";
 
 export const DEV_ISSUER_NOTICE =

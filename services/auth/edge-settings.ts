@@ -3,20 +3,20 @@
  *
  * Invariant: events carry no secrets, and log lines that clients can trigger are rate-limited.
  */
-import type { Context } from "../../shared/daemon/lifecycle.ts";
-import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/protocol/api/exchange-shapes.ts";
-import { RequestFault } from "../../shared/trust/callout.ts";
+import type { Context } from "../../shared/daemon/process/lifecycle.ts";
+import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/identity/contract/exchange.ts";
+import { RequestFault } from "../../shared/identity/keys/callout.ts";
 import { DEV_ISSUER_NOTICE } from "./dev-issuer.ts";
-import type { Rate } from "../../shared/serve/token-buckets.ts";
+import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { DEFAULT_LIMIT_SIZES, type LimitSizes } from "./edge/connect-limits.ts";
-import type { TlsEvent } from "../../shared/service/http/tls.ts";
+import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import { idpSettings } from "./idp-settings.ts";
 import { operatorFaces } from "./operator-face.ts";
 import type { EdgeSettings } from "./open-edge.ts";
 import { publicFaces } from "./public-faces.ts";
 import type { AuthValues } from "./config.ts";
-import type { LogLimiter } from "../../shared/daemon/rate-limited-log.ts";
-import { setupCommand } from "../../shared/trust/deployment.ts";
+import type { LogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { setupCommand } from "../../shared/core/keys/deployment.ts";
 
 /** Separate log rate limits, so that a flood of rejections cannot hide a fault. */
 export type EdgeLogLimiters = { readonly refusals: LogLimiter; readonly faults: LogLimiter };

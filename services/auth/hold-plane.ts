@@ -12,18 +12,18 @@
  *    because something else may be writing the ledger.
  */
 import { randomBytes } from "node:crypto";
-import { beginNextEpoch } from "../../shared/ledger/lifecycle/epoch.ts";
-import { type DaemonLedger, type Identity, nowSeconds } from "../../shared/service/identity.ts";
-import { RECONNECT_FOREVER, type SpaceScope } from "../../shared/service/scope.ts";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import { serveAndRegister } from "../../shared/service/endpoint.ts";
-import { type LedgerStore, readRow } from "../../shared/ledger/store.ts";
-import type { ScannedStore } from "../../shared/protocol/base/names.ts";
-import { generateLifecycleUid } from "../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
-import { PlaneRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
-import type { HandlerTable } from "../../shared/serve/serve.ts";
+import { beginNextEpoch } from "../../shared/identity/server/lifecycle/epoch.ts";
+import { type DaemonLedger, type Identity, nowSeconds } from "../../shared/daemon/identity.ts";
+import { RECONNECT_FOREVER, type SpaceScope } from "../../shared/daemon/scope.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
+import { type LedgerStore, readRow } from "../../shared/identity/server/store.ts";
+import type { ScannedStore } from "../../shared/core/contract/names.ts";
+import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { PlaneRow, actorKey } from "../../shared/identity/rows/actors.ts";
+import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
 import { authLane } from "./managed/commands.ts";
 import type { ChatDeps } from "./plane/chat/dependencies.ts";
 import { type SweepEvent, createChatSweep, startChatSweep } from "./plane/chat/sweep.ts";

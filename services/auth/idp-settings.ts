@@ -2,7 +2,7 @@
  * Validates the identity provider settings at startup. An error found later, while opening a space, would be retried
  * forever, opening connections and writing rows each time.
  */
-import { badRequest } from "../../shared/protocol/base/errors.ts";
+import { badRequest } from "../../shared/core/contract/errors.ts";
 import { parseClaimRule } from "./edge/claim-rules.ts";
 import { checkAddress } from "./edge/issuer-keys.ts";
 import type { FaceSettings } from "./open-faces.ts";

@@ -1,10 +1,15 @@
-/** Loads the auth service's keys for one space. `shared/trust/auth-folder.ts` describes the files. */
-import { type DaemonKeys, readDaemonKeys } from "../../shared/service/keys.ts";
-import { AuthFile, AuthSpaceFile, formerKeyFile, nextKeyFile } from "../../shared/trust/auth-folder.ts";
-import { type BearerSigner, type KnownBearerKey, bearerSigner, formerBearerKey } from "../../shared/trust/bearer.ts";
-import { type SigningKey, keyFromSeed } from "../../shared/trust/keys.ts";
-import { keyFolder, parseUid } from "../../shared/trust/daemon-folder.ts";
-import { type CurveKey, curveKeyFromSeed } from "../../shared/trust/xkey.ts";
+/** Loads the auth service's keys for one space. `shared/identity/keys/auth-folder.ts` describes the files. */
+import { type DaemonKeys, readDaemonKeys } from "../../shared/daemon/keys.ts";
+import { AuthFile, AuthSpaceFile, formerKeyFile, nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
+import {
+  type BearerSigner,
+  type KnownBearerKey,
+  bearerSigner,
+  formerBearerKey,
+} from "../../shared/identity/keys/bearer.ts";
+import { type SigningKey, keyFromSeed } from "../../shared/core/keys/keys.ts";
+import { keyFolder, parseUid } from "../../shared/identity/keys/daemon-folder.ts";
+import { type CurveKey, curveKeyFromSeed } from "../../shared/core/keys/xkey.ts";
 
 export type AuthKeys = DaemonKeys<AuthSpaceFile> & {
   readonly folder: string;

@@ -1,6 +1,6 @@
 /** The auth service. Its edge authenticates users and agents; its authority plane maintains the identity ledger. */
-import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
-import { runService } from "../../shared/service/run.ts";
+import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { runService } from "../../shared/daemon/run.ts";
 import { authConfig } from "./config.ts";
 import { edgeSettings } from "./edge-settings.ts";
 import { openSpace } from "./open-space.ts";

@@ -1,8 +1,8 @@
 /** Starts one space's edge: the auth callout and the HTTP token exchange, which share the ledger and rate limits. */
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import type { ConnectionLimits } from "../../shared/protocol/chat/space-settings.ts";
-import { bearerAudience } from "../../shared/trust/auth-folder.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import type { ConnectionLimits } from "../../shared/core/contract/space-settings.ts";
+import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
 import { type CalloutEvent, DEFAULT_ANSWER_MS, serveCallout } from "./edge/callout.ts";
 import { type LimitSizes, createConnectLimits } from "./edge/connect-limits.ts";
 import { instanceLogin } from "./edge/instance-admission.ts";

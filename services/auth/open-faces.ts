@@ -9,19 +9,19 @@
  * 4. If any face fails to start, all are closed.
  */
 import { randomBytes } from "node:crypto";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../shared/protocol/endpoint/views.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { sentinelUser } from "../../shared/trust/sentinel.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { sentinelUser } from "../../shared/identity/keys/sentinel.ts";
 import { createDevIssuer } from "./dev-issuer.ts";
 import { agentRoute } from "./edge/agent-route.ts";
-import type { Rate } from "../../shared/serve/token-buckets.ts";
+import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
 import { type ExchangeEvent, createExchange } from "./edge/exchange.ts";
 import { facePath, newCapability, removeFaceFile, writeFaceFile } from "./edge/face-file.ts";
-import type { TlsEvent } from "../../shared/service/http/tls.ts";
+import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import { type FaceEvent, type FaceOptions, type FaceRoute, type OpenFace, startFace } from "./edge/http.ts";
 import {
   type DmReaderVerifier,
@@ -40,7 +40,7 @@ import type { ActorAdministration, Authority } from "./plane/authority-type.ts";
 import type { Chat } from "./plane/chat/chat.ts";
 import { type OperatorFace, readCapabilityFile } from "./operator-face.ts";
 import { FACE_SETTING, type PublicFace } from "./public-faces.ts";
-import { publishedKeys } from "../../shared/trust/bearer.ts";
+import { publishedKeys } from "../../shared/identity/keys/bearer.ts";
 import { type RegistrationRouteOptions, registrationRoutes } from "./managers/routes.ts";
 import type { FullStore } from "./edge/full-store.ts";
 

@@ -6,18 +6,18 @@
  * 1. The provisioner creates the KV buckets. This service waits for them and verifies their configuration before use.
  * 2. Every credential is recorded in the ledger before it is used, except the one needed to write the ledger (§13.1).
  */
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import { activateSelf, daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
-import { daemonCalls } from "../../shared/service/calls.ts";
-import { createIdentity } from "../../shared/service/identity.ts";
-import { summarise } from "../../shared/service/join.ts";
-import { issuedRecorder, localLedger, taskConnector } from "../../shared/service/ledger.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
-import { applyUpgrades } from "../../shared/service/upgrade.ts";
-import { bearerAudience } from "../../shared/trust/auth-folder.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { activateSelf, daemonPrincipal } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
+import { daemonCalls } from "../../shared/daemon/calls.ts";
+import { createIdentity } from "../../shared/daemon/identity.ts";
+import { summarise } from "../../shared/daemon/join.ts";
+import { issuedRecorder, localLedger, taskConnector } from "../../shared/daemon/ledger.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
+import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
+import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
 import { developerPrincipal } from "./dev-issuer.ts";
 import { type HoldOptions, heldScanners, holdPlane } from "./hold-plane.ts";
@@ -37,13 +37,13 @@ import { createChat } from "./plane/chat/chat.ts";
 import type { Claim } from "./plane/claim.ts";
 import { createForwardingHandlers } from "./plane/forwarding.ts";
 import { assertClocksAgree, loadConnectionLimits, waitForStores } from "./preconditions.ts";
-import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/protocol/signed/handles.ts";
+import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
 import { startDelegation } from "./delegation/commands.ts";
 import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 import { startAuthorities } from "./managers/commands.ts";
 import type { AuthoritySample } from "./telemetry/authorities.ts";
 import { serviceAuthorityHandlers } from "./managed/services.ts";
-import { readWorkLimits } from "../../shared/service/retention.ts";
+import { readWorkLimits } from "../../shared/daemon/retention.ts";
 import { startPruning } from "./managed/prune.ts";
 
 export type OpenSpaceOptions = HoldOptions & {

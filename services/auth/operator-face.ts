@@ -10,9 +10,9 @@
  * 2. A listener serves exactly one space (§10).
  */
 import { readFileSync } from "node:fs";
-import { CotalError, ErrorCode, Outcome, badRequest } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome, badRequest } from "../../shared/core/contract/errors.ts";
 import { FACE_SETTING, type PublicEntry, listenersBySpace } from "./public-faces.ts";
-import { addedPort } from "../../shared/trust/added-spaces.ts";
+import { addedPort } from "../../shared/identity/keys/added-spaces.ts";
 
 export type OperatorFace =
   | { readonly kind: "machine"; readonly port: number }

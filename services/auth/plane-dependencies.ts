@@ -1,41 +1,41 @@
 /** Implements the authority plane's dependencies (`plane/dependencies.ts`) with broker connections and keys. */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { ensureLifecycleDurables, ensureRoleQueue } from "../../shared/broker/consumers/lifecycle-durables.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { ensureLifecycleDurables, ensureRoleQueue } from "../../shared/messaging/server/lifecycle-durables.ts";
 import {
   frontiersOf,
   removeLifecycleResources,
   removeReadList,
-} from "../../shared/broker/consumers/lifecycle-cleanup.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { rowPage } from "../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import { Account } from "../../shared/grants/row.ts";
-import type { Holder } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import { resolveCapabilities } from "../../shared/ledger/capabilities.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { createKeyedTaskQueue } from "../../shared/ledger/keyed-queue.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { type Principal, generateNonce } from "../../shared/protocol/base/principals.ts";
-import type { ConnectionLimits } from "../../shared/protocol/chat/space-settings.ts";
-import type { ActorRow } from "../../shared/protocol/ledger/actor-rows.ts";
-import { chatKey } from "../../shared/protocol/ledger/chat-rows.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { systemOwner } from "../../shared/trust/owner.ts";
+} from "../../shared/messaging/server/lifecycle-cleanup.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { rowPage } from "../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import type { Holder } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { type Principal, generateNonce } from "../../shared/core/contract/principals.ts";
+import type { ConnectionLimits } from "../../shared/core/contract/space-settings.ts";
+import type { ActorRow } from "../../shared/identity/rows/actors.ts";
+import { chatKey } from "../../shared/identity/rows/chat-sessions.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { RunDeps } from "./managed/runs.ts";
 import type { ChatDeps } from "./plane/chat/dependencies.ts";
 import { createRemotePlane } from "./plane/forwarding.ts";
 import { connectionLiveness } from "./plane/liveness.ts";
 import type { LedgerPage, PlaneDeps } from "./plane/dependencies.ts";
-import type { Call } from "../../shared/client/rpc/caller.ts";
-import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "../../shared/service/evictions.ts";
-import { createConnectionCheck } from "../../shared/broker/cluster/principal-connections.ts";
+import type { Call } from "../../shared/endpoints/client/caller.ts";
+import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "../../shared/daemon/evictions.ts";
+import { createConnectionCheck } from "../../shared/core/broker/cluster/principal-connections.ts";
 import type { RemotePlane } from "./plane/remote-plane.ts";
-import { settleObligation } from "../../shared/ledger/lifecycle/submissions.ts";
+import { settleObligation } from "../../shared/actions/server/submissions.ts";
 
 export type PlaneSettings = Pick<PlaneDeps, "policy" | "defaults" | "actorsPerOwner" | "localManager" | "developer">;
 

@@ -8,15 +8,15 @@
  * 3. Connection limits are read from the stream leader. If a refresh fails, the previous limits stay in force.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { findSettings, notSetUp, readSettings } from "../../shared/service/space-settings.ts";
-import { waitFor } from "../../shared/service/wait.ts";
-import { type Drift, streamState, verifyStreams } from "../../shared/broker/streams/ensure.ts";
-import { spaceStreams } from "../../shared/broker/streams/resources.ts";
-import { isUpgrade } from "../../shared/broker/streams/upgrade.ts";
-import type { SpaceHooks } from "../../shared/service/spaces.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
-import type { ConnectionLimits } from "../../shared/protocol/chat/space-settings.ts";
+import { findSettings, notSetUp, readSettings } from "../../shared/daemon/space-settings.ts";
+import { waitFor } from "../../shared/daemon/wait.ts";
+import { type Drift, streamState, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import { isUpgrade } from "../../shared/core/broker/streams/upgrade.ts";
+import type { SpaceHooks } from "../../shared/daemon/spaces.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
+import type { ConnectionLimits } from "../../shared/core/contract/space-settings.ts";
 
 type Hooks = Pick<SpaceHooks, "space" | "signal" | "waiting">;
 
@@ -49,7 +49,7 @@ export function waitForStores(nc: NatsConnection, hooks: Hooks, upgrade: Upgrade
   });
 }
 
-/** Callout requests that appear older than this are ignored (`shared/trust/callout.ts`). */
+/** Callout requests that appear older than this are ignored (`shared/identity/keys/callout.ts`). */
 const MAX_AHEAD_MS = 10_000;
 /** If this clock is further behind, other daemons' credentials seem to exceed their lifetime and are rejected. */
 const MAX_BEHIND_MS = 60_000;

@@ -7,13 +7,13 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
-import { list } from "../../shared/daemon/settings.ts";
-import { EVERY_SPACE } from "../../shared/service/spaces.ts";
-import { badRequest } from "../../shared/protocol/base/errors.ts";
-import { SPACE_TOKEN } from "../../shared/protocol/base/grammar.ts";
-import type { TlsFiles } from "../../shared/service/http/tls.ts";
+import { list } from "../../shared/daemon/process/settings.ts";
+import { EVERY_SPACE } from "../../shared/daemon/spaces.ts";
+import { badRequest } from "../../shared/core/contract/errors.ts";
+import { SPACE_TOKEN } from "../../shared/core/contract/grammar.ts";
+import type { TlsFiles } from "../../shared/daemon/http/tls.ts";
 import { TLS_SETTING } from "./edge/face-tls.ts";
-import { ADDED_SPACES, withAddedSpaces } from "../../shared/trust/added-spaces.ts";
+import { ADDED_SPACES, withAddedSpaces } from "../../shared/identity/keys/added-spaces.ts";
 
 /** `port`, `face` (its addresses) and `capability` (its access secret's file) configure the loopback exchange. */
 export const FACE_SETTING = {

@@ -1,10 +1,10 @@
-/** The `delivery` endpoint's handlers, except reads. The broker restricts callers (`shared/grants/commands.ts`). */
+/** The `delivery` endpoint's handlers, except reads. The broker restricts callers (`shared/core/contract/command-names.ts`). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type GroupCountSetting, isRegroupFinished, currentMarkers } from "../../shared/broker/storage/markers.ts";
-import { DeliveryCommand as Name } from "../../shared/grants/commands.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { DELIVERY_CLUSTER } from "../../shared/protocol/api/delivery-contract.ts";
-import { type HandlerTable, type Handlers, handlersOf } from "../../shared/serve/serve.ts";
+import { type GroupCountSetting, isRegroupFinished, currentMarkers } from "../../shared/messaging/server/markers.ts";
+import { DeliveryCommand as Name } from "../../shared/core/contract/command-names.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
+import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
 import type { Anycast } from "./anycast/anycast.ts";
 import { copyPage } from "./copy-pages.ts";
 import { listMemberships } from "./fanout/list-memberships.ts";

@@ -1,7 +1,7 @@
 /** Settings of the delivery service. */
-import { setting } from "../../shared/daemon/config.ts";
-import { BROKER_MODE, wholeNumber } from "../../shared/daemon/settings.ts";
-import { defineServiceConfig } from "../../shared/service/config.ts";
+import { setting } from "../../shared/daemon/process/config.ts";
+import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { defineServiceConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 64 };

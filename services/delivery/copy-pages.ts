@@ -15,22 +15,22 @@
  */
 import { isUtf8 } from "node:buffer";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { apiRequest } from "../../shared/broker/api.ts";
-import { type Version, assertBrokerVersion } from "../../shared/broker/connection/minimum-version.ts";
-import { durableState } from "../../shared/broker/consumers/durable-state.ts";
-import { type PageEntry, directPage } from "../../shared/broker/storage/pages.ts";
-import { leaderGet, leaderNext } from "../../shared/broker/storage/reads.ts";
+import { apiRequest } from "../../shared/core/broker/api.ts";
+import { type Version, assertBrokerVersion } from "../../shared/core/broker/connection/minimum-version.ts";
+import { durableState } from "../../shared/core/broker/consumers/durable-state.ts";
+import { type PageEntry, directPage } from "../../shared/core/broker/storage/pages.ts";
+import { leaderGet, leaderNext } from "../../shared/core/broker/storage/reads.ts";
 import type {
   CopyCursor,
   DurablePageAnswer,
   DurablePageArgs,
   PagedCopy,
-} from "../../shared/protocol/api/delivery-shapes.ts";
-import { jsApi } from "../../shared/protocol/base/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { Header } from "../../shared/protocol/base/headers.ts";
-import { parseSubject } from "../../shared/protocol/base/subjects.ts";
-import type { Caller } from "../../shared/protocol/endpoint/grammar.ts";
+} from "../../shared/messaging/contract/delivery-shapes.ts";
+import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { Header } from "../../shared/core/contract/headers.ts";
+import { parseSubject } from "../../shared/core/contract/subjects.ts";
+import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type ReadAcl, storedAcl } from "./mediator/read-list.ts";
 import { maxReplyBytes } from "./mediator/reply-limits.ts";
 import { type ConsumerLocation, copiesLocation } from "./status/tiers.ts";

@@ -2,14 +2,19 @@
  * Serves the `delivery` endpoint. Its commands are divided into lanes, each with its own concurrency limit, so a flood
  * of reads cannot delay a membership change and a member cannot block its own eviction by sending requests.
  */
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { EVICTION_COMMANDS, DeliveryCommand, RELOAD_COMMANDS, ReadCommand } from "../../shared/grants/commands.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import type { HandlerTable } from "../../shared/serve/serve.ts";
-import { serveAndRegister } from "../../shared/service/endpoint.ts";
-import type { ServiceInstance } from "../../shared/service/join.ts";
-import type { Disconnect } from "../../shared/service/request-limits.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import {
+  EVICTION_COMMANDS,
+  DeliveryCommand,
+  RELOAD_COMMANDS,
+  ReadCommand,
+} from "../../shared/core/contract/command-names.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
+import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
+import type { ServiceInstance } from "../../shared/daemon/join.ts";
+import type { Disconnect } from "../../shared/daemon/request-limits.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
 
 const READS: ReadonlySet<string> = new Set(Object.values(ReadCommand));
 /** Delivery status queries, which are expensive and never urgent. */

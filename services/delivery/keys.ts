@@ -1,12 +1,12 @@
 /** Loads the delivery service's keys and system-account credentials for one space. */
 import { join } from "node:path";
-import { type DaemonKeys, readDaemonKeys } from "../../shared/service/keys.ts";
-import { DaemonSpaceFile } from "../../shared/trust/space-file.ts";
-import type { Authenticator } from "../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { type Credential, parseCreds, readCredsFile } from "../../shared/trust/creds.ts";
-import { DeliveryFile } from "../../shared/trust/delivery-folder.ts";
-import { keyFolder } from "../../shared/trust/daemon-folder.ts";
+import { type DaemonKeys, readDaemonKeys } from "../../shared/daemon/keys.ts";
+import { DaemonSpaceFile } from "../../shared/identity/keys/space-file.ts";
+import type { Authenticator } from "../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { type Credential, parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { DeliveryFile } from "../../shared/identity/keys/delivery-folder.ts";
+import { keyFolder } from "../../shared/identity/keys/daemon-folder.ts";
 
 export type DeliveryKeys = DaemonKeys<DaemonSpaceFile> & {
   /** Lists and closes client connections. */

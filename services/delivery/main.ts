@@ -1,5 +1,5 @@
 /** The delivery service: serves reads, stores copies for offline members, tracks role requests and checks connections. */
-import { runService } from "../../shared/service/run.ts";
+import { runService } from "../../shared/daemon/run.ts";
 import { deliveryConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { deliveryTelemetry } from "./telemetry/telemetry.ts";

@@ -6,12 +6,12 @@
  * 2. A failure of the membership feed or of its credential file affects nothing else.
  * 3. Shutdown aborts connection checks in progress instead of waiting for them.
  */
-import { currentGroupCount } from "../../shared/broker/storage/markers.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { joinSpace, summarise } from "../../shared/service/join.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
-import { readSettings } from "../../shared/service/space-settings.ts";
+import { currentGroupCount } from "../../shared/messaging/server/markers.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { joinSpace, summarise } from "../../shared/daemon/join.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
+import { readSettings } from "../../shared/daemon/space-settings.ts";
 import { createAnycast } from "./anycast/anycast.ts";
 import { deliveryHandlers } from "./commands.ts";
 import { openConnectionChecker } from "./connections/open-checker.ts";

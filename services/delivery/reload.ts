@@ -7,11 +7,11 @@
  * 3. In the reply, `taken` means that the broker has accepted a new credential.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/protocol/base/errors.ts";
-import type { ReloadCredsAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { ReloadCredsAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
 import type { SystemUser } from "./keys.ts";
-import { setupCommand } from "../../shared/trust/deployment.ts";
+import { setupCommand } from "../../shared/core/keys/deployment.ts";
 
 export type Reload = () => Promise<ReloadCredsAnswer>;
 

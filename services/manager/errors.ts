@@ -1,10 +1,10 @@
 /** Errors that several parts of the manager throw or recognise. */
-import { AGENT_FAILURE, type AgentFailure } from "../../shared/protocol/api/manager-shapes.ts";
-import type { WorktreeRef } from "../../shared/protocol/api/workspace-contract.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { isUnreachable } from "../../shared/service/wait.ts";
+import { AGENT_FAILURE, type AgentFailure } from "../../shared/agents/contract/manager-shapes.ts";
+import type { WorktreeRef } from "../../shared/agents/contract/workspace.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { isUnreachable } from "../../shared/daemon/wait.ts";
 import type { Failure } from "./runner/control/protocol.ts";
-import { isOverQuota } from "../../shared/service/retention.ts";
+import { isOverQuota } from "../../shared/daemon/retention.ts";
 
 /** The error with which a spawn, turn or ask ends. Its detail makes `isTransient` false, whatever its code. */
 export function agentError(

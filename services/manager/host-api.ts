@@ -5,13 +5,13 @@
  * Operations that wait return after `WAIT_MS` at the latest, and are safe to repeat.
  */
 import { z } from "zod";
-import * as shape from "../../shared/protocol/api/manager-shapes.ts";
-import * as workspace from "../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { SpawnGoal } from "../../shared/protocol/ledger/agent-rows.ts";
-import { AttachAnswer } from "../../shared/protocol/signed/attach-contract.ts";
-import { HandleHolder } from "../../shared/protocol/signed/handles.ts";
-import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/protocol/remote/transfer-contract.ts";
+import * as shape from "../../shared/agents/contract/manager-shapes.ts";
+import * as workspace from "../../shared/agents/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { SpawnGoal } from "../../shared/agents/rows.ts";
+import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
+import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
+import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/agents/contract/transfer.ts";
 
 export const WAIT_MS = 5000;
 

@@ -1,10 +1,10 @@
 /** Claims a manager's data directory, which holds its instance id and whether it runs agents. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { tryLock } from "../../shared/trust/file-lock.ts";
-import { readOrCreateUid, writePrivate } from "../../shared/trust/folder.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { tryLock } from "../../shared/core/keys/file-lock.ts";
+import { readOrCreateUid, writePrivate } from "../../shared/identity/keys/folder.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import type { ManagerSettings } from "./config.ts";
 import { adoptRunner } from "./runner/control/handle.ts";
 

@@ -1,6 +1,6 @@
 /** The manager: starts agent programs from personas, and keeps them running. */
-import { runService } from "../../shared/service/run.ts";
-import { exportTraces } from "../../shared/service/tracing.ts";
+import { runService } from "../../shared/daemon/run.ts";
+import { exportTraces } from "../../shared/daemon/tracing.ts";
 import { managerConfig } from "./config.ts";
 import { stopUnadoptedRunners } from "./instance.ts";
 import { settingsFor } from "./join-space.ts";

@@ -1,5 +1,5 @@
 /** The operations of a manager with `execution: none` (§9). It reads no persona, resolves no path and starts nothing. */
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { type HostApi, OPERATION_NAMES, type Operation } from "./host-api.ts";
 
 const NO_EXECUTION = "ai.cotal.manager.no-execution";

@@ -8,15 +8,15 @@
  *    running and are adopted again.
  */
 import { randomBytes } from "node:crypto";
-import { readPools } from "../../shared/client/goals/pools.ts";
-import { callOn } from "../../shared/client/rpc/caller.ts";
-import { Plane } from "../../shared/protocol/base/subjects.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { serveAndRegister } from "../../shared/service/endpoint.ts";
-import { summarise } from "../../shared/service/join.ts";
-import { createLiveness } from "../../shared/service/liveness.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { readPools } from "../../shared/pools/client.ts";
+import { callOn } from "../../shared/endpoints/client/caller.ts";
+import { Plane } from "../../shared/core/contract/subjects.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
+import { summarise } from "../../shared/daemon/join.ts";
+import { createLiveness } from "../../shared/daemon/liveness.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
 import { attachOperation } from "./attach/sessions.ts";

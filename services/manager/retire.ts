@@ -3,11 +3,11 @@
  *
  * Invariant: it takes the data directory's lock before it connects, and never registers, serves or starts an agent.
  */
-import type { Context } from "../../shared/daemon/lifecycle.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../shared/protocol/base/errors.ts";
-import type { NameRow } from "../../shared/protocol/ledger/agent-rows.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import type { Context } from "../../shared/daemon/process/lifecycle.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { NameRow } from "../../shared/agents/rows.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import type { ManagerSettings } from "./config.ts";
 import type { AgentRecord } from "./host/agent-files.ts";
 import { Agent } from "./host/agent.ts";
@@ -16,7 +16,7 @@ import { type HostContext, hostContext } from "./host/context.ts";
 import { supervise } from "./host/supervisor.ts";
 import { joinSpace } from "./join-space.ts";
 import { NO_TELEMETRY } from "./telemetry.ts";
-import { withAddedSpaces } from "../../shared/trust/added-spaces.ts";
+import { withAddedSpaces } from "../../shared/identity/keys/added-spaces.ts";
 
 /**
  * `skipped-not-owned`: the agent belongs to another manager. `held`: the agent could not be retired, because its record

@@ -2,18 +2,18 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { z } from "zod";
-import { readGoalDecision, readResult } from "../../shared/broker/journal/facts.ts";
-import { changeJson, readJson, unreadableRowError } from "../../shared/broker/storage/json-rows.ts";
-import { allRows } from "../../shared/broker/storage/rows.ts";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { parseJson } from "../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { type Caller, EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
-import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/protocol/ledger/agent-rows.ts";
-import { AuthorityRow, authorityKey } from "../../shared/protocol/ledger/authority-rows.ts";
-import { parseRecordKey, recordFilter, recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
-import { AclRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
-import { RegistrationStatus } from "../../shared/protocol/ledger/service-rows.ts";
+import { readGoalDecision, readResult } from "../../shared/actions/server/facts.ts";
+import { changeJson, readJson, unreadableRowError } from "../../shared/core/broker/storage/json-rows.ts";
+import { allRows } from "../../shared/core/broker/storage/rows.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { type Caller, EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { LaunchRow, NameRow, type SpawnGoal, launchKey, nameKey } from "../../shared/agents/rows.ts";
+import { AuthorityRow, authorityKey } from "../../shared/identity/rows/authorities.ts";
+import { parseRecordKey, recordFilter, recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
+import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
+import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 
 export type SharedRow<T> = {
   readonly read: () => Promise<T | undefined>;

@@ -1,6 +1,6 @@
 /** The manager's metrics. */
-import type { Metrics } from "../../shared/daemon/metrics.ts";
-import { type AgentInfo, AgentState } from "../../shared/protocol/api/manager-shapes.ts";
+import type { Metrics } from "../../shared/daemon/process/metrics.ts";
+import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import { FinalState } from "./host/agent-files.ts";
 
 export type Telemetry = {

@@ -1,8 +1,8 @@
 /** Settings of the provisioner. */
-import { setting } from "../../shared/daemon/config.ts";
-import { BROKER_MODE, wholeNumber } from "../../shared/daemon/settings.ts";
-import { CredentialLifetime } from "../../shared/grants/matrix.ts";
-import { defineServiceConfig } from "../../shared/service/config.ts";
+import { setting } from "../../shared/daemon/process/config.ts";
+import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
+import { defineServiceConfig } from "../../shared/daemon/config.ts";
 
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 32 };
 

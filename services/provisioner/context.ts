@@ -1,23 +1,23 @@
 /** The connections, keys and settings that the provisioner's commands use for one space. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import type { StoredEntry } from "../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import type { Settle } from "../../shared/ledger/lifecycle/obligations.ts";
-import type { ServingLedger } from "../../shared/ledger/serving/types.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import type { SpaceNames } from "../../shared/protocol/base/names.ts";
-import type { Principal, RandomBytes } from "../../shared/protocol/base/principals.ts";
-import type { SpaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import type { BuiltinEndpoint } from "../../shared/protocol/api/builtin-contracts.ts";
-import type { SpaceSettings } from "../../shared/protocol/chat/space-settings.ts";
-import type { InstanceLogin } from "../../shared/protocol/ledger/login-rows.ts";
-import type { Buckets } from "../../shared/serve/token-buckets.ts";
-import type { SigningKey } from "../../shared/trust/keys.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import type { StoredEntry } from "../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import type { Settle } from "../../shared/identity/server/lifecycle/obligations.ts";
+import type { ServingLedger } from "../../shared/identity/server/instances/types.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { SpaceNames } from "../../shared/core/contract/names.ts";
+import type { Principal, RandomBytes } from "../../shared/core/contract/principals.ts";
+import type { SpaceSubjects } from "../../shared/core/contract/subjects.ts";
+import type { BuiltinEndpoint } from "../../shared/profiles/builtin-contracts.ts";
+import type { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
+import type { InstanceLogin } from "../../shared/identity/rows/logins.ts";
+import type { Buckets } from "../../shared/endpoints/server/token-buckets.ts";
+import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import type { ProvisionerKeys } from "./keys.ts";
-import type { AuthorityFamily } from "../../shared/protocol/ledger/endpoint-rows.ts";
-import type { StepAnswer, StepArgs } from "../../shared/protocol/user-services/contract.ts";
+import type { AuthorityFamily } from "../../shared/identity/rows/endpoints.ts";
+import type { StepAnswer, StepArgs } from "../../shared/user-services/contract.ts";
 
 export type GateReader = (uid: string) => Promise<StoredEntry | undefined>;
 

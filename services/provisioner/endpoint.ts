@@ -3,33 +3,33 @@
  *
  * Invariant: its status says "ready" only once the endpoint is being served.
  */
-import type { Connection } from "../../shared/broker/connection/connect.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import {
   AnchorCommand,
   ServiceCommand,
   TraitCommand,
   PROVISIONER_ADMIN_COMMANDS,
   ProvisionerCommand,
-} from "../../shared/grants/commands.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { awaitStopReport, serveBuiltin } from "../../shared/service/endpoint.ts";
-import type { ServiceInstance } from "../../shared/service/join.ts";
-import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
-import { provisionerHandlers } from "./commands/handlers.ts";
+} from "../../shared/core/contract/command-names.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { awaitStopReport, serveBuiltin } from "../../shared/daemon/endpoint.ts";
+import type { ServiceInstance } from "../../shared/daemon/join.ts";
+import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
+import { provisionerHandlers } from "./handlers.ts";
 import type { SpaceContext } from "./context.ts";
-import { type RecordWriterHooks, startRecordWriter } from "./record-writer.ts";
-import { registerInstance, writeStatus } from "./service-records.ts";
-import { MAX_CHECKPOINT_BYTES } from "../../shared/protocol/api/checkpoint-shapes.ts";
-import { StateCommand } from "../../shared/protocol/api/state-contract.ts";
+import { type RecordWriterHooks, startRecordWriter } from "./endpoints/record-writer.ts";
+import { registerInstance, writeStatus } from "./endpoints/instance-records.ts";
+import { MAX_CHECKPOINT_BYTES } from "../../shared/checkpoints/contract/shapes.ts";
+import { StateCommand } from "../../shared/checkpoints/contract/commands.ts";
 import { startStateWriter } from "./checkpoints/service.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
-import { anchorHandlers } from "./commands/anchors.ts";
-import { traitHandlers } from "./serving/traits.ts";
-import { handleCheckHandlers } from "./commands/handle-check.ts";
-import type { Journal } from "./journal/context.ts";
+import { anchorHandlers } from "./delegation/anchors.ts";
+import { traitHandlers } from "./delegation/traits.ts";
+import { handleCheckHandlers } from "./delegation/handle-check.ts";
+import type { Journal } from "./actions/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
-import { transferBucketHandlers } from "./commands/transfer-bucket.ts";
-import { RetentionCommand } from "../../shared/protocol/api/retention-contract.ts";
+import { transferBucketHandlers } from "./agents/transfer-bucket.ts";
+import { RetentionCommand } from "../../shared/spaces/contract/retention.ts";
 import { startRetention } from "./retention/service.ts";
 
 const DAEMON_COMMANDS: readonly string[] = [

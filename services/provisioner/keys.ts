@@ -1,7 +1,7 @@
 /** Loads the provisioner's keys for one space. */
-import { type DaemonKeys, readDaemonKeys } from "../../shared/service/keys.ts";
-import { LedgerFile, keyFolder, parseUid } from "../../shared/trust/daemon-folder.ts";
-import { SpaceFile } from "../../shared/trust/space-file.ts";
+import { type DaemonKeys, readDaemonKeys } from "../../shared/daemon/keys.ts";
+import { LedgerFile, keyFolder, parseUid } from "../../shared/identity/keys/daemon-folder.ts";
+import { SpaceFile } from "../../shared/identity/keys/space-file.ts";
 
 /** `ledgerUid` is the lifecycle UID of the separate identity under which the provisioner writes the ledger. */
 export type ProvisionerKeys = DaemonKeys<SpaceFile> & { readonly ledgerUid: string };

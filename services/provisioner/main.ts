@@ -1,12 +1,12 @@
 /** The provisioner: sets up spaces, manages their settings, registers endpoints and mints static credentials. */
-import { runService } from "../../shared/service/run.ts";
+import { runService } from "../../shared/daemon/run.ts";
 import { provisionerConfig } from "./config.ts";
 import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
 import { streamHealthMetric } from "./stream-health.ts";
 import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
-import { journalTelemetry } from "./journal/telemetry.ts";
-import { limitLifetime } from "../../shared/trust/lifetimes.ts";
+import { journalTelemetry } from "./actions/telemetry.ts";
+import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 void runService("provisioner", provisionerConfig, (context) => {
   const { mode, replicas, serveSeconds } = context.values;

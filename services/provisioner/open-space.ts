@@ -5,35 +5,35 @@
  * Invariant: its own credentials and those minted by the trust program are recorded before it serves (§13.1).
  */
 import { randomBytes } from "node:crypto";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { type Drift, verifyStreams } from "../../shared/broker/streams/ensure.ts";
-import { spaceStreams } from "../../shared/broker/streams/resources.ts";
-import { isUpgrade, upgradeStreams } from "../../shared/broker/streams/upgrade.ts";
-import { daemonPrincipal } from "../../shared/ledger/lifecycle/daemon-lifecycle.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { OPEN_OWNER, dotForm, principal } from "../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { createBuckets } from "../../shared/serve/token-buckets.ts";
-import { createIdentity } from "../../shared/service/identity.ts";
-import { joinOpenSpace, leaseInstance, summarise } from "../../shared/service/join.ts";
-import { taskConnector } from "../../shared/service/ledger.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import { type SpaceScope, stopSignal } from "../../shared/service/scope.ts";
-import { applyUpgrades } from "../../shared/service/upgrade.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { type Drift, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import { isUpgrade, upgradeStreams } from "../../shared/core/broker/streams/upgrade.ts";
+import { daemonPrincipal } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { OPEN_OWNER, dotForm, principal } from "../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
+import { createIdentity } from "../../shared/daemon/identity.ts";
+import { joinOpenSpace, leaseInstance, summarise } from "../../shared/daemon/join.ts";
+import { taskConnector } from "../../shared/daemon/ledger.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
+import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
 import type { Authority, SpaceContext } from "./context.ts";
 import { serveProvisioner } from "./endpoint.ts";
 import { readKeys } from "./keys.ts";
-import { directAccess, accessThroughAuth } from "./ledger-access.ts";
-import type { RecordWriterHooks } from "./record-writer.ts";
+import { directAccess, accessThroughAuth } from "./identity/ledger-access.ts";
+import type { RecordWriterHooks } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, setUpSettings, setUpStreams } from "./setup.ts";
 import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
-import { serveJournal } from "./journal/journal.ts";
-import type { JournalHooks } from "./journal/telemetry.ts";
+import { serveJournal } from "./actions/journal.ts";
+import type { JournalHooks } from "./actions/telemetry.ts";
 import { prepareReserve, withReserve } from "./retention/reserve.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {

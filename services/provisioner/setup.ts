@@ -5,17 +5,17 @@
  * as drift.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseSettings } from "../../shared/service/space-settings.ts";
-import { ensureStreams } from "../../shared/broker/streams/ensure.ts";
-import { spaceStreams } from "../../shared/broker/streams/resources.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import { canonicalDigest } from "../../shared/protocol/base/canonical.ts";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { OPEN_OWNER, dotForm, parseDotForm } from "../../shared/protocol/base/principals.ts";
-import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/protocol/chat/channel-config.ts";
-import { type AuthMode, DEFAULT_LIMITS, type SpaceSettings } from "../../shared/protocol/chat/space-settings.ts";
-import { changeJson, readJson } from "../../shared/broker/storage/json-rows.ts";
+import { parseSettings } from "../../shared/daemon/space-settings.ts";
+import { ensureStreams } from "../../shared/core/broker/streams/ensure.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { OPEN_OWNER, dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
+import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
+import { type AuthMode, DEFAULT_LIMITS, type SpaceSettings } from "../../shared/core/contract/space-settings.ts";
+import { changeJson, readJson } from "../../shared/core/broker/storage/json-rows.ts";
 
 export type SetupOptions = {
   readonly space: string;

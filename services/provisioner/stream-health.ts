@@ -4,11 +4,11 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { pause } from "../../shared/async/wait.ts";
-import { apiRequest } from "../../shared/broker/api.ts";
-import { spaceStreams } from "../../shared/broker/streams/resources.ts";
-import type { Metrics } from "../../shared/daemon/metrics.ts";
-import { jsApi } from "../../shared/protocol/base/broker-subjects.ts";
+import { pause } from "../../shared/core/async/wait.ts";
+import { apiRequest } from "../../shared/core/broker/api.ts";
+import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import type { Metrics } from "../../shared/daemon/process/metrics.ts";
+import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 
 export type StreamHealth = {
   readonly isAvailable: boolean;

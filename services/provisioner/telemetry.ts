@@ -2,9 +2,9 @@
  * Metrics and logs for the record writer, which stores the status reports of endpoint instances, and for the repair of
  * consumers after a stream loses messages. Log lines are rate-limited and omit message contents.
  */
-import type { Context } from "../../shared/daemon/lifecycle.ts";
-import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
-import { type RecordEvent, type RecordWriterHooks, RecordResult } from "./record-writer.ts";
+import type { Context } from "../../shared/daemon/process/lifecycle.ts";
+import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { type RecordEvent, type RecordWriterHooks, RecordResult } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
 
 /** Across all spaces. */

@@ -1,11 +1,11 @@
 /** Looks up callers in the identity ledger. Nothing is cached, so a revocation applies to the next request. */
-import { type LedgerStore, readRow } from "../../shared/ledger/store.ts";
-import { readHead } from "../../shared/ledger/transitions.ts";
-import type { Principal } from "../../shared/protocol/base/principals.ts";
-import type { AuthMode } from "../../shared/protocol/chat/space-settings.ts";
-import { containsCapability } from "../../shared/protocol/endpoint/capabilities.ts";
-import { ActorRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
-import { AclRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { type LedgerStore, readRow } from "../../shared/identity/server/store.ts";
+import { readHead } from "../../shared/identity/server/transitions.ts";
+import type { Principal } from "../../shared/core/contract/principals.ts";
+import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
+import { containsCapability } from "../../shared/endpoints/contract/wire/capabilities.ts";
+import { ActorRow, actorKey } from "../../shared/identity/rows/actors.ts";
+import { AclRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 
 export type ActiveActor = {
   readonly lifecycleUid: string;

@@ -5,21 +5,21 @@
  * Stored records refer to services, principals and applications by number. `store.register` returns a name's number.
  */
 import { randomInt } from "node:crypto";
-import { backoffDelay } from "../../shared/async/backoff.ts";
-import { pause } from "../../shared/async/wait.ts";
-import { leaderNext } from "../../shared/broker/storage/reads.ts";
-import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { decode, encode } from "../../shared/protocol/serving/codec.ts";
+import { backoffDelay } from "../../shared/core/async/backoff.ts";
+import { pause } from "../../shared/core/async/wait.ts";
+import { leaderNext } from "../../shared/core/broker/storage/reads.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../shared/core/contract/errors.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { decode, encode } from "../../shared/serving/contract/codec.ts";
 import {
   type PolicyAnswer,
   type PolicyArgs,
   type PublishArgs,
   SERVING_CLUSTER,
   type ServiceInfo,
-} from "../../shared/protocol/serving/contract.ts";
-import { servingKey } from "../../shared/protocol/serving/keys.ts";
-import { nextPolicy } from "../../shared/protocol/serving/machine.ts";
+} from "../../shared/serving/contract/commands.ts";
+import { servingKey } from "../../shared/serving/rows/keys.ts";
+import { nextPolicy } from "../../shared/serving/rows/machine.ts";
 import {
   type Command,
   type CommandOf,
@@ -29,10 +29,10 @@ import {
   NO_ACTIVITY,
   type Policy,
   ROUTE_PROFILE,
-} from "../../shared/protocol/serving/records.ts";
-import { isRefusal, refuse } from "../../shared/protocol/serving/refusals.ts";
-import { discoveryOf } from "../../shared/protocol/serving/views.ts";
-import { type CallContext, type HandlerTable, handlersOf } from "../../shared/serve/handlers.ts";
+} from "../../shared/serving/rows/records.ts";
+import { isRefusal, refuse } from "../../shared/serving/contract/refusals.ts";
+import { discoveryOf } from "../../shared/serving/contract/views.ts";
+import { type CallContext, type HandlerTable, handlersOf } from "../../shared/endpoints/server/handlers.ts";
 import { type ActiveActor, type ReadActor, mayUse } from "./actors.ts";
 import type { ServingStore } from "./store.ts";
 

@@ -3,11 +3,11 @@
  * requests at once. An announcement can be lost, so gateways also poll.
  */
 import { z } from "zod";
-import { encodeJson, parseJson } from "../../shared/protocol/base/json.ts";
-import { decode } from "../../shared/protocol/serving/codec.ts";
-import type { Key } from "../../shared/protocol/serving/keys.ts";
-import type { Operation } from "../../shared/protocol/serving/records.ts";
-import type { Stored } from "../../shared/protocol/serving/views.ts";
+import { encodeJson, parseJson } from "../../shared/core/contract/json.ts";
+import { decode } from "../../shared/serving/contract/codec.ts";
+import type { Key } from "../../shared/serving/rows/keys.ts";
+import type { Operation } from "../../shared/serving/rows/records.ts";
+import type { Stored } from "../../shared/serving/contract/views.ts";
 import type { ServingStore } from "./store.ts";
 
 /**

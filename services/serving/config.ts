@@ -1,7 +1,7 @@
 /** Settings of the serving gateway. */
-import { type SettingValues, setting } from "../../shared/daemon/config.ts";
-import { line, list, listenPort, onOff, urlOf, wholeNumber } from "../../shared/daemon/settings.ts";
-import { defineServiceConfig } from "../../shared/service/config.ts";
+import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
+import { line, list, listenPort, onOff, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { defineServiceConfig } from "../../shared/daemon/config.ts";
 
 export const TLS_SOURCE = {
   name: "serving gateway",

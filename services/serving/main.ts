@@ -1,8 +1,8 @@
 /** The serving gateway: accepts signed commands over HTTP, passes them to endpoints and records their outcomes. */
 import { setFlagsFromString } from "node:v8";
-import { refuse } from "../../shared/protocol/serving/refusals.ts";
-import { runService } from "../../shared/service/run.ts";
-import { spacesWithKeys } from "../../shared/trust/daemon-folder.ts";
+import { refuse } from "../../shared/serving/contract/refusals.ts";
+import { runService } from "../../shared/daemon/run.ts";
+import { spacesWithKeys } from "../../shared/identity/keys/daemon-folder.ts";
 import { servingConfig } from "./config.ts";
 import { listen } from "./gateway/listen.ts";
 import type { Realm } from "./gateway/realm.ts";

@@ -1,14 +1,14 @@
 /**
  * Opens one space: starts processing its services' inputs, serves the operator's commands, and adds it to the gateway.
  */
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/names.ts";
-import { serveAndRegister } from "../../shared/service/endpoint.ts";
-import { joinWithoutKeys, summarise } from "../../shared/service/join.ts";
-import type { OpenedSpace } from "../../shared/service/run.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
+import { joinWithoutKeys, summarise } from "../../shared/daemon/join.ts";
+import type { OpenedSpace } from "../../shared/daemon/run.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { actorReader } from "./actors.ts";
 import { administrationHandlers, listServices } from "./administration.ts";
 import type { QuotaLimits } from "./gateway/quotas.ts";

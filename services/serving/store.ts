@@ -10,17 +10,17 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
-import { isConflict } from "../../shared/broker/errors.ts";
-import { leaderGet, leaderLast } from "../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import { subjectCounts } from "../../shared/broker/streams/subject-counts.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { decode, encode } from "../../shared/protocol/serving/codec.ts";
-import { type Key, recordIn, servingKey } from "../../shared/protocol/serving/keys.ts";
-import { type Binding, Command, type Configuration } from "../../shared/protocol/serving/records.ts";
-import { refuse } from "../../shared/protocol/serving/refusals.ts";
-import { type NameKind, servingSubjects } from "../../shared/protocol/serving/subjects.ts";
-import type { Stored } from "../../shared/protocol/serving/views.ts";
+import { isConflict } from "../../shared/core/broker/errors.ts";
+import { leaderGet, leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import { subjectCounts } from "../../shared/core/broker/streams/subject-counts.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { decode, encode } from "../../shared/serving/contract/codec.ts";
+import { type Key, recordIn, servingKey } from "../../shared/serving/rows/keys.ts";
+import { type Binding, Command, type Configuration } from "../../shared/serving/rows/records.ts";
+import { refuse } from "../../shared/serving/contract/refusals.ts";
+import { type NameKind, servingSubjects } from "../../shared/serving/contract/subjects.ts";
+import type { Stored } from "../../shared/serving/contract/views.ts";
 
 const MAX_CACHED = 4096;
 

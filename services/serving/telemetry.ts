@@ -1,10 +1,10 @@
 /** Metrics and logs of the serving gateway. They never include a payload, a signature or an application's error text. */
-import type { Context } from "../../shared/daemon/lifecycle.ts";
-import type { Fields, Log } from "../../shared/daemon/log.ts";
-import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import type { ServiceInfo } from "../../shared/protocol/serving/contract.ts";
-import type { TlsEvent } from "../../shared/service/http/tls.ts";
+import type { Context } from "../../shared/daemon/process/lifecycle.ts";
+import type { Fields, Log } from "../../shared/daemon/process/log.ts";
+import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import type { ServiceInfo } from "../../shared/serving/contract/commands.ts";
+import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 
 type Sinks = Pick<Context<unknown>, "log" | "metrics">;
 

@@ -6,8 +6,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { badRequest } from "../../shared/protocol/base/errors.ts";
-import { readTrustFile, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
+import { badRequest } from "../../shared/core/contract/errors.ts";
+import { readTrustFile, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 
 export const AccountLimits = z.strictObject({
   /** For the store account. -1 uses the server's limit. */

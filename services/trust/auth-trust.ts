@@ -5,8 +5,8 @@
  */
 import { existsSync, lstatSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { AuthFile, type AuthSpaceFile, bearerIssuer } from "../../shared/trust/auth-folder.ts";
-import { bearerSigner, newBearerJwk } from "../../shared/trust/bearer.ts";
+import { AuthFile, type AuthSpaceFile, bearerIssuer } from "../../shared/identity/keys/auth-folder.ts";
+import { bearerSigner, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
 import {
   readOrCreateFile,
   ensureFileText,
@@ -14,10 +14,10 @@ import {
   readOrCreateUid,
   trustPaths,
   writePrivate,
-} from "../../shared/trust/folder.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { assertSentinelOf, sentinelUser } from "../../shared/trust/sentinel.ts";
-import { curveKeyFromSeed, newCurveKey } from "../../shared/trust/xkey.ts";
+} from "../../shared/identity/keys/folder.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { assertSentinelOf, sentinelUser } from "../../shared/identity/keys/sentinel.ts";
+import { curveKeyFromSeed, newCurveKey } from "../../shared/core/keys/xkey.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 
 /** True if users sign in to this space. */

@@ -15,13 +15,13 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { CredentialLifetime } from "../../shared/grants/matrix.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { generateNonce, principal } from "../../shared/protocol/base/principals.ts";
-import { formatCreds } from "../../shared/trust/creds.ts";
-import { AuthFile } from "../../shared/trust/auth-folder.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { generateNonce, principal } from "../../shared/core/contract/principals.ts";
+import { formatCreds } from "../../shared/identity/keys/creds.ts";
+import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import {
   ProvisionerFile,
   createPrivate,
@@ -29,12 +29,12 @@ import {
   readTrustFile,
   trustPaths,
   writePrivate,
-} from "../../shared/trust/folder.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { KeyFile, parseSecret } from "../../shared/trust/daemon-folder.ts";
-import { systemOwner } from "../../shared/trust/owner.ts";
-import type { SpaceFile } from "../../shared/trust/space-file.ts";
+} from "../../shared/identity/keys/folder.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { KeyFile, parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
+import { systemOwner } from "../../shared/identity/keys/owner.ts";
+import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { type SpaceTrust, appendIssued } from "./space-trust.ts";
 
 /** File names in a backup folder; see `shared/backup/format.ts`. */

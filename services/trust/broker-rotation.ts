@@ -12,11 +12,11 @@
 import { existsSync, renameSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { ErrorCode, notExecuted } from "../../shared/protocol/base/errors.ts";
-import { systemJwt } from "../../shared/trust/accounts.ts";
-import { nextKeyFile } from "../../shared/trust/auth-folder.ts";
-import { readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
-import type { SigningKey } from "../../shared/trust/keys.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { systemJwt } from "../../shared/profiles/accounts.ts";
+import { nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
+import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
+import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import { type BrokerTrust, ensureBrokerTrust, systemCredential, trustedKeys, upcomingKey } from "./broker-trust.ts";
 import { renewSpaces } from "./renewal.ts";
 import { type SignedAccount, signSpaceAccounts } from "./space-accounts.ts";

@@ -4,23 +4,23 @@
  * Invariant: the two JWTs follow from the key files, including the `.next` files of a rotation (`broker-rotation.ts`).
  * Out-of-date ones are rewritten, and the broker loads them at its next start.
  */
-import { encodeToken } from "../../shared/protocol/base/principals.ts";
-import { readOrCreateFile, readOrCreateKey, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
-import { OPERATOR_NKEY } from "../../shared/protocol/base/grammar.ts";
-import { jsonObject, verifiedClaims } from "../../shared/trust/nats-jwt.ts";
-import { operatorJwt, systemJwt, strictOperatorJwt } from "../../shared/trust/accounts.ts";
-import { type SigningKey, newKey, type KeyKind } from "../../shared/trust/keys.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { generateLifecycleUid, generateNonce, principal } from "../../shared/protocol/base/principals.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { CredentialLifetime } from "../../shared/grants/matrix.ts";
-import type { Credential } from "../../shared/trust/creds.ts";
-import { readUserJwt } from "../../shared/trust/jwt.ts";
+import { encodeToken } from "../../shared/core/contract/principals.ts";
+import { readOrCreateFile, readOrCreateKey, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { OPERATOR_NKEY } from "../../shared/core/contract/grammar.ts";
+import { jsonObject, verifiedClaims } from "../../shared/core/keys/nats-jwt.ts";
+import { operatorJwt, systemJwt, strictOperatorJwt } from "../../shared/profiles/accounts.ts";
+import { type SigningKey, newKey, type KeyKind } from "../../shared/core/keys/keys.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
+import type { Credential } from "../../shared/identity/keys/creds.ts";
+import { readUserJwt } from "../../shared/profiles/jwt.ts";
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { existsSync } from "node:fs";
 import { z } from "zod";
-import { nextKeyFile } from "../../shared/trust/auth-folder.ts";
+import { nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
 
 /** `operator` signs accounts. `system` is the system account's identity key, and `systemSigner` signs its users. */
 export type BrokerTrust = {

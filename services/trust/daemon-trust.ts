@@ -1,5 +1,5 @@
 /**
- * Creates a space's key folder for each daemon listed in `shared/trust/daemons.ts`.
+ * Creates a space's key folder for each daemon listed in `shared/identity/keys/daemons.ts`.
  *
  * Invariants
  * 1. A daemon never gets an account's identity key. It gets either its own signing keys, or a credential with which to
@@ -7,10 +7,10 @@
  * 2. Keys are generated once. Later runs change nothing, and reject damaged files.
  */
 import { join } from "node:path";
-import { KeyFile } from "../../shared/trust/daemon-folder.ts";
-import { type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/trust/daemons.ts";
-import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/trust/folder.ts";
-import type { DaemonSpaceFile } from "../../shared/trust/space-file.ts";
+import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
+import { type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
+import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/identity/keys/folder.ts";
+import type { DaemonSpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { hasAuthTrust } from "./auth-trust.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 

@@ -8,19 +8,19 @@
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import type { HolderScope } from "../../shared/grants/client-profiles.ts";
-import { CredentialLifetime, type ScopeOf } from "../../shared/grants/matrix.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { generateNonce, principal } from "../../shared/protocol/base/principals.ts";
-import { formatCreds } from "../../shared/trust/creds.ts";
-import { DeliveryFile } from "../../shared/trust/delivery-folder.ts";
-import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { systemOwner } from "../../shared/trust/owner.ts";
+import type { HolderScope } from "../../shared/profiles/client-profiles.ts";
+import { CredentialLifetime, type ScopeOf } from "../../shared/profiles/matrix.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { generateNonce, principal } from "../../shared/core/contract/principals.ts";
+import { formatCreds } from "../../shared/identity/keys/creds.ts";
+import { DeliveryFile } from "../../shared/identity/keys/delivery-folder.ts";
+import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { BrokerTrust } from "./broker-trust.ts";
 import { type SpaceTrust, existingCredential, appendIssued, isCurrent } from "./space-trust.ts";
-import { limitLifetime } from "../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 type SystemProfile = "connection-evictor" | "membership-observer";
 type SystemTrust = Pick<BrokerTrust, "system" | "systemSigner">;

@@ -25,17 +25,17 @@ import { randomBytes } from "node:crypto";
 import { existsSync, lstatSync, mkdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
-import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
-import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../shared/protocol/base/errors.ts";
-import { spaceToken } from "../../shared/protocol/base/subjects.ts";
-import { readOrCreateFile, readOrCreateSecret, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
-import { DEV_ISSUER_FILES, loadOrCreateDevIssuer } from "../../shared/trust/dev-issuer.ts";
-import { FIRST_ADDED_PORT, FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/trust/exchange-port.ts";
-import { jsonObject } from "../../shared/trust/nats-jwt.ts";
-import { sweepStaged } from "../../shared/trust/staged-file.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../shared/core/contract/errors.ts";
+import { spaceToken } from "../../shared/core/contract/subjects.ts";
+import { readOrCreateFile, readOrCreateSecret, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { DEV_ISSUER_FILES, loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
+import { FIRST_ADDED_PORT, FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
+import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
+import { sweepStaged } from "../../shared/core/keys/staged-file.ts";
 import { withTrustLock, withInitialiserLock } from "./lock.ts";
 import { operatorConfigText } from "./server-config.ts";
-import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/trust/added-spaces.ts";
+import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/identity/keys/added-spaces.ts";
 
 const { values, positionals } = parseArgs({
   options: { root: { type: "string", default: "/" } },

@@ -4,9 +4,9 @@
  * A revocation reads an account's revocation list, extends it, then signs the account JWT and pushes it to the broker.
  * Without the lock, the last push could omit a concurrent revocation.
  */
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
-import { withFileLock } from "../../shared/trust/file-lock.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { withFileLock } from "../../shared/core/keys/file-lock.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 
 /** Longer than any healthy run. A revocation waits up to ten seconds for connections to close. */
 const WAIT_MS = 20_000;

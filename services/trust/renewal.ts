@@ -2,9 +2,9 @@
  * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
  * each `requester.creds`. The files are reread at every connect. Renewal needs neither the broker nor the operator key.
  */
-import { trustPaths, readTrustFile } from "../../shared/trust/folder.ts";
-import { keyFromSeed } from "../../shared/trust/keys.ts";
-import { type SpaceFile, storedAuthMode } from "../../shared/trust/space-file.ts";
+import { trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
+import { keyFromSeed } from "../../shared/core/keys/keys.ts";
+import { type SpaceFile, storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureSystemCredentials } from "./delivery-trust.ts";
 import { ensureRequesterCredentials } from "./requester-trust.ts";
 import { type SpaceTrust, ensureOperatorCredential, ensureSpaceTrust } from "./space-trust.ts";

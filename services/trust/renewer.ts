@@ -1,12 +1,12 @@
 /** Renews a container deployment's credential files. Its container mounts every key, and so is given no network. */
 import { renameSync, writeFileSync } from "node:fs";
-import { pause } from "../../shared/async/wait.ts";
-import { defineConfig, setting } from "../../shared/daemon/config.ts";
-import type { Health } from "../../shared/daemon/health.ts";
-import { runDaemon } from "../../shared/daemon/lifecycle.ts";
-import { COMMON_SETTINGS, SPACE_SETTINGS, line } from "../../shared/daemon/settings.ts";
-import type { Loop, LoopEnd } from "../../shared/daemon/supervise.ts";
-import { renewalInterval } from "../../shared/trust/lifetimes.ts";
+import { pause } from "../../shared/core/async/wait.ts";
+import { defineConfig, setting } from "../../shared/daemon/process/config.ts";
+import type { Health } from "../../shared/daemon/process/health.ts";
+import { runDaemon } from "../../shared/daemon/process/lifecycle.ts";
+import { COMMON_SETTINGS, SPACE_SETTINGS, line } from "../../shared/daemon/process/settings.ts";
+import type { Loop, LoopEnd } from "../../shared/daemon/process/supervise.ts";
+import { renewalInterval } from "../../shared/core/keys/lifetimes.ts";
 import { withTrustLock } from "./lock.ts";
 import { renewSpaces } from "./renewal.ts";
 import { sweepTrust } from "./sweep.ts";

@@ -8,19 +8,19 @@
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { PROFILES } from "../../shared/grants/matrix.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { generateNonce, principal } from "../../shared/protocol/base/principals.ts";
-import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
-import { formatCreds } from "../../shared/trust/creds.ts";
-import { KeyFile, REQUESTER_FILE } from "../../shared/trust/daemon-folder.ts";
-import { daemonsFor, hasSigningKeys } from "../../shared/trust/daemons.ts";
-import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { systemOwner } from "../../shared/trust/owner.ts";
+import { PROFILES } from "../../shared/profiles/matrix.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { generateNonce, principal } from "../../shared/core/contract/principals.ts";
+import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
+import { formatCreds } from "../../shared/identity/keys/creds.ts";
+import { KeyFile, REQUESTER_FILE } from "../../shared/identity/keys/daemon-folder.ts";
+import { daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
+import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import { type SpaceTrust, appendIssued, isCurrent } from "./space-trust.ts";
-import { limitLifetime } from "../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 
 const PROFILE = "credential-requester";
 

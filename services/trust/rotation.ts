@@ -16,11 +16,17 @@ import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { signingDaemons } from "./daemon-trust.ts";
-import { KeyFile } from "../../shared/trust/daemon-folder.ts";
-import { AuthFile, formerKeyFile as formerOf, nextKeyFile } from "../../shared/trust/auth-folder.ts";
-import { MAX_BEARER_SECONDS, formerBearer, newBearerJwk } from "../../shared/trust/bearer.ts";
-import { createPrivate, readOrCreateKey, readTrustFile, trustPaths, writePrivate } from "../../shared/trust/folder.ts";
-import { newCurveKey } from "../../shared/trust/xkey.ts";
+import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
+import { AuthFile, formerKeyFile as formerOf, nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
+import { MAX_BEARER_SECONDS, formerBearer, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
+import {
+  createPrivate,
+  readOrCreateKey,
+  readTrustFile,
+  trustPaths,
+  writePrivate,
+} from "../../shared/identity/keys/folder.ts";
+import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 import { hasAuthTrust } from "./auth-trust.ts";
 
 const FormerSigners = z.array(

@@ -1,5 +1,5 @@
 /** Generates the broker's configuration file. It contains public JWTs but no private keys. */
-import { REQUIRED_CONTROL_LINE } from "../../shared/grants/size-limits.ts";
+import { REQUIRED_CONTROL_LINE } from "../../shared/profiles/size-limits.ts";
 
 export type ServerConfig = {
   readonly host: string;

@@ -10,14 +10,14 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { AuthFile } from "../../shared/trust/auth-folder.ts";
-import { permissionsOf } from "../../shared/grants/permissions.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { CredentialLifetime, profileRows } from "../../shared/grants/matrix.ts";
-import { generateLifecycleUid, generateNonce, principal } from "../../shared/protocol/base/principals.ts";
-import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
-import { type SpaceKeys } from "../../shared/trust/accounts.ts";
-import { formatCreds, readCredsFile } from "../../shared/trust/creds.ts";
+import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
+import { permissionsOf } from "../../shared/profiles/permissions.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { CredentialLifetime, profileRows } from "../../shared/profiles/matrix.ts";
+import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
+import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
+import { type SpaceKeys } from "../../shared/profiles/accounts.ts";
+import { formatCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import {
   ProvisionerFile,
   ensureFileText,
@@ -27,14 +27,14 @@ import {
   readTrustFile,
   trustPaths,
   writePrivate,
-} from "../../shared/trust/folder.ts";
-import { IssuedList } from "../../shared/trust/issued.ts";
-import type { SpaceFile } from "../../shared/trust/space-file.ts";
-import { type CredentialView, mintUser, publishSubjects } from "../../shared/trust/jwt.ts";
-import { newKey, type SigningKey } from "../../shared/trust/keys.ts";
-import { systemOwner } from "../../shared/trust/owner.ts";
-import { limitLifetime } from "../../shared/trust/lifetimes.ts";
-import { jsonObject } from "../../shared/trust/nats-jwt.ts";
+} from "../../shared/identity/keys/folder.ts";
+import { IssuedList } from "../../shared/identity/keys/issued.ts";
+import type { SpaceFile } from "../../shared/identity/keys/space-file.ts";
+import { type CredentialView, mintUser, publishSubjects } from "../../shared/profiles/jwt.ts";
+import { newKey, type SigningKey } from "../../shared/core/keys/keys.ts";
+import { systemOwner } from "../../shared/identity/keys/owner.ts";
+import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
+import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
 
 export type SpaceTrust = {
   readonly space: string;

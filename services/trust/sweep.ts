@@ -8,10 +8,10 @@
  */
 import { readdirSync } from "node:fs";
 import { basename, dirname } from "node:path";
-import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
-import { AuthFile, formerKeyFile, nextKeyFile } from "../../shared/trust/auth-folder.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
-import { sweepStaged } from "../../shared/trust/staged-file.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
+import { AuthFile, formerKeyFile, nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { sweepStaged } from "../../shared/core/keys/staged-file.ts";
 
 const ALL = (): boolean => true;
 

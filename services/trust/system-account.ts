@@ -9,14 +9,14 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { sys } from "../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { type ServerLimits, serverLimitProblems } from "../../shared/grants/size-limits.ts";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { createGather } from "../../shared/broker/cluster/gather.ts";
-import { listBrokerServers } from "../../shared/broker/cluster/servers.ts";
-import type { Credential } from "../../shared/trust/creds.ts";
+import { sys } from "../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { type ServerLimits, serverLimitProblems } from "../../shared/profiles/size-limits.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { createGather } from "../../shared/core/broker/cluster/gather.ts";
+import { listBrokerServers } from "../../shared/core/broker/cluster/servers.ts";
+import type { Credential } from "../../shared/identity/keys/creds.ts";
 import { trustedKeys } from "./broker-trust.ts";
 
 /** Enough connection attempts to wait for a broker that is starting at the same time. */

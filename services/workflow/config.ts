@@ -1,7 +1,7 @@
 /** Settings of the workflow host. */
-import { setting } from "../../shared/daemon/config.ts";
-import { wholeNumber } from "../../shared/daemon/settings.ts";
-import { defineServiceConfig } from "../../shared/service/config.ts";
+import { setting } from "../../shared/daemon/process/config.ts";
+import { wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { defineServiceConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };

@@ -1,11 +1,11 @@
 /** What the parts of the workflow host share within one space. */
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import type { Checkpoints } from "../../shared/client/checkpoints/checkpoints.ts";
-import type { Program } from "../../shared/language/index.ts";
-import type { Caller, Incarnation } from "../../shared/protocol/endpoint/grammar.ts";
-import type { RunIdentities } from "../../shared/service/managed-identities.ts";
-import type { SpaceScope } from "../../shared/service/scope.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import type { Checkpoints } from "../../shared/checkpoints/client/checkpoints.ts";
+import type { Program } from "../../shared/workflows/language/index.ts";
+import type { Caller, Incarnation } from "../../shared/endpoints/contract/wire/grammar.ts";
+import type { RunIdentities } from "../../shared/daemon/managed-identities.ts";
+import type { SpaceScope } from "../../shared/daemon/scope.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import type { RunTable } from "./store/run-table.ts";
 import type { Store } from "./store/store.ts";
 import type { Watcher } from "./store/watcher.ts";

@@ -1,7 +1,7 @@
 /** The workflow host: runs durable programs that direct agents and people. */
 import { setFlagsFromString } from "node:v8";
-import { runService } from "../../shared/service/run.ts";
-import { exportTraces } from "../../shared/service/tracing.ts";
+import { runService } from "../../shared/daemon/run.ts";
+import { exportTraces } from "../../shared/daemon/tracing.ts";
 import { workflowConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { workflowTelemetry } from "./telemetry.ts";

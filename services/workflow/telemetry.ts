@@ -1,8 +1,8 @@
 /** Metrics and logs of the workflow host. They never include a program, an input or a result. */
-import type { Context } from "../../shared/daemon/lifecycle.ts";
-import { createLogLimiter } from "../../shared/daemon/rate-limited-log.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import type { RunEnd, RunRow } from "../../shared/protocol/run/rows.ts";
+import type { Context } from "../../shared/daemon/process/lifecycle.ts";
+import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import type { RunEnd, RunRow } from "../../shared/workflows/rows/runs.ts";
 import { recordRunSpan } from "./tracing.ts";
 
 const FAULT_LINES_PER_MINUTE = 30;

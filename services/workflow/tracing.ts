@@ -2,11 +2,11 @@
  * The spans of runs and their steps. Ids and times come from the run's row and journal, so a trace continues when the
  * run is unloaded or moves to another host, and a replay records nothing twice.
  */
-import { SpanAttribute } from "../../shared/protocol/base/span-attributes.ts";
+import { SpanAttribute } from "../../shared/core/contract/span-attributes.ts";
 import { hash } from "node:crypto";
-import type { JournalEntry } from "../../shared/language/types.ts";
-import type { RunEnd, RunRow } from "../../shared/protocol/run/rows.ts";
-import { activeTracer } from "../../shared/tracing/tracer.ts";
+import type { JournalEntry } from "../../shared/workflows/language/types.ts";
+import type { RunEnd, RunRow } from "../../shared/workflows/rows/runs.ts";
+import { activeTracer } from "../../shared/core/tracing/tracer.ts";
 
 /** The steps that an endpoint performs. */
 const REMOTE_STEPS = new Set(["call", "spawn", "turn", "ask", "despawn", "exec", "diff", "land"]);

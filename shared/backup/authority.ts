@@ -9,15 +9,15 @@
  *    was applied, which can be translated to the new bucket only if the order is the same.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ensureConsumer } from "../broker/streams/ensure.ts";
-import { dlvConsumer, dmConsumer } from "../broker/streams/resources.ts";
-import { activate } from "../ledger/lifecycle/activation.ts";
-import { rootCredentialId } from "../ledger/credentials/root.ts";
-import type { LedgerStore } from "../ledger/store.ts";
-import { canonicalDigest } from "../protocol/base/canonical.ts";
-import { spaceNames } from "../protocol/base/names.ts";
-import { type RandomBytes, dotForm, generateLifecycleUid } from "../protocol/base/principals.ts";
-import { type ActorRow, actorKey } from "../protocol/ledger/actor-rows.ts";
+import { ensureConsumer } from "../core/broker/streams/ensure.ts";
+import { dlvConsumer, dmConsumer } from "../core/broker/streams/resources.ts";
+import { activate } from "../identity/server/lifecycle/activation.ts";
+import { rootCredentialId } from "../identity/server/credentials/root.ts";
+import type { LedgerStore } from "../identity/server/store.ts";
+import { canonicalDigest } from "../core/contract/canonical.ts";
+import { spaceNames } from "../core/contract/names.ts";
+import { type RandomBytes, dotForm, generateLifecycleUid } from "../core/contract/principals.ts";
+import { type ActorRow, actorKey } from "../identity/rows/actors.ts";
 import {
   type AclRow,
   type FrontierRow,
@@ -25,8 +25,8 @@ import {
   type HeadRow,
   UidRow,
   ledgerKey,
-} from "../protocol/ledger/rows.ts";
-import { restoredOp } from "../ledger/lifecycle/restored.ts";
+} from "../identity/rows/ledger.ts";
+import { restoredOp } from "../identity/server/lifecycle/restored.ts";
 import { Line, type Manifest, partFile } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { type Enrolment, type Plan, rowOf } from "./plan.ts";

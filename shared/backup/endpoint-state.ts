@@ -3,14 +3,14 @@
  * every waiting checkpoint again when it starts.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { StoredEntry } from "../broker/storage/reads.ts";
-import { kvKeyOf } from "../protocol/base/broker-subjects.ts";
-import { spaceNames } from "../protocol/base/names.ts";
-import { RECORD_KINDS } from "../protocol/ledger/record-kinds.ts";
-import { CheckpointSpec } from "../protocol/records/checkpoint-rows.ts";
-import { isCustomRecordKey } from "../protocol/records/endpoint-records.ts";
+import type { StoredEntry } from "../core/broker/storage/reads.ts";
+import { kvKeyOf } from "../core/contract/broker-subjects.ts";
+import { spaceNames } from "../core/contract/names.ts";
+import { RECORD_KINDS } from "../endpoints/rows/record-kinds.ts";
+import { CheckpointSpec } from "../checkpoints/rows.ts";
+import { isCustomRecordKey } from "../endpoints/rows/records.ts";
 import { type Plan, successor } from "./plan.ts";
-import { currentRows } from "./rows.ts";
+import { currentRows } from "./stored-rows.ts";
 
 /**
  * Record kinds for managed agents: their names (`epname`), stored personas and instance authorities. The records of

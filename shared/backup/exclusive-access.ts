@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { sys } from "../protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../protocol/base/errors.ts";
+import { sys } from "../core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../core/contract/errors.ts";
 
 const ConnzReply = z.looseObject({ data: z.looseObject({ total: z.number() }) });
 const WAIT_MS = 3000;

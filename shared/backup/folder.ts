@@ -7,8 +7,8 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
-import { writePrivate } from "../trust/folder.ts";
+import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
+import { writePrivate } from "../identity/keys/folder.ts";
 import { DEV_PERSON, MANIFEST, type Manifest, OWNER_SECRET, damagedBackup, parseManifest } from "./format.ts";
 import { verifyFile } from "./lines.ts";
 

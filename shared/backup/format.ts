@@ -16,12 +16,12 @@
  * 3. A backup contains no credentials, signing keys or sessions, so a restore cannot revive revoked ones.
  */
 import { z } from "zod";
-import { canonicalDigest } from "../protocol/base/canonical.ts";
-import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
-import { parseJson } from "../protocol/base/json.ts";
-import { type SpaceNames, bucketStream } from "../protocol/base/names.ts";
-import { MarkerRow } from "../protocol/ledger/member-rows.ts";
-import { AuthMode } from "../protocol/chat/space-settings.ts";
+import { canonicalDigest } from "../core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
+import { parseJson } from "../core/contract/json.ts";
+import { type SpaceNames, bucketStream } from "../core/contract/names.ts";
+import { MarkerRow } from "../messaging/rows.ts";
+import { AuthMode } from "../core/contract/space-settings.ts";
 
 export const MANIFEST = "backup.json";
 export const OWNER_SECRET = "owner.secret";

@@ -21,13 +21,13 @@ import {
   writeStatusRow,
   type FactReader,
   readFact,
-} from "../broker/journal/facts.ts";
-import { streamState } from "../broker/streams/ensure.ts";
-import { ErrorCode } from "../protocol/base/errors.ts";
-import { spaceNames } from "../protocol/base/names.ts";
-import { dotForm } from "../protocol/base/principals.ts";
-import { BindFact, DecisionFact, EffectFact, ResultFact, factCaller, resultFact } from "../protocol/journal/facts.ts";
-import { fingerprintOf } from "../protocol/journal/fingerprint.ts";
+} from "../actions/server/facts.ts";
+import { streamState } from "../core/broker/streams/ensure.ts";
+import { ErrorCode } from "../core/contract/errors.ts";
+import { spaceNames } from "../core/contract/names.ts";
+import { dotForm } from "../core/contract/principals.ts";
+import { BindFact, DecisionFact, EffectFact, ResultFact, factCaller, resultFact } from "../actions/contract/facts.ts";
+import { fingerprintOf } from "../actions/contract/fingerprint.ts";
 import {
   bindSubject,
   decisionSubject,
@@ -35,15 +35,15 @@ import {
   parseDecisionSubject,
   resultSubject,
   type SubmissionRef,
-} from "../protocol/journal/subjects.ts";
+} from "../actions/contract/subjects.ts";
 import { type Manifest, damagedBackup } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { inParallel } from "./parallel.ts";
 import { type Plan, successor } from "./plan.ts";
-import { itemKey, poolOfRoute, poolSubjects } from "../protocol/pool/subjects.ts";
-import { WorkFact } from "../protocol/pool/records.ts";
-import { isPruned } from "../broker/storage/stored-headers.ts";
+import { itemKey, poolOfRoute, poolSubjects } from "../pools/contract/subjects.ts";
+import { WorkFact } from "../pools/rows.ts";
+import { isPruned } from "../core/broker/storage/stored-headers.ts";
 
 export const GOALS = "goals.jsonl";
 

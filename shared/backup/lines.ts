@@ -11,8 +11,8 @@ import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import type { z } from "zod";
-import { splitLines } from "../async/split-lines.ts";
-import { parseJson } from "../protocol/base/json.ts";
+import { splitLines } from "../core/async/split-lines.ts";
+import { parseJson } from "../core/contract/json.ts";
 import { type File, damagedBackup } from "./format.ts";
 
 const BUFFER_BYTES = 256 * 1024;

@@ -11,8 +11,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { Match } from "@nats-io/transport-node";
-import { CotalError, ErrorCode } from "../protocol/base/errors.ts";
-import { type StoredEntry, leaderGet, leaderNext } from "../broker/storage/reads.ts";
+import { CotalError, ErrorCode } from "../core/contract/errors.ts";
+import { type StoredEntry, leaderGet, leaderNext } from "../core/broker/storage/reads.ts";
 import type { Line } from "./format.ts";
 
 const WINDOW = 64;

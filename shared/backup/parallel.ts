@@ -1,5 +1,5 @@
 /** Runs a stream of tasks with limited concurrency. After a failure it waits for running tasks, then rejects. */
-import { toCotalError } from "../protocol/base/errors.ts";
+import { toCotalError } from "../core/contract/errors.ts";
 
 const DEFAULT_CONCURRENCY = 32;
 

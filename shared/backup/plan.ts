@@ -7,13 +7,13 @@
  * 2. The new UID is in the same member group as the old one, so the group's fan-out position still applies.
  * 3. Chat sessions and daemons are not enrolled. They create new lifecycles themselves.
  */
-import { kvKeyOf } from "../protocol/base/broker-subjects.ts";
-import { dlvDurable, dmDurable, spaceNames } from "../protocol/base/names.ts";
-import { type Principal, type RandomBytes, dotForm, generateLifecycleUid } from "../protocol/base/principals.ts";
-import { CHAT_ACTOR } from "../protocol/base/grammar.ts";
-import { ActorRow } from "../protocol/ledger/actor-rows.ts";
-import { groupOf, parseLifecycle } from "../protocol/ledger/member-rows.ts";
-import { AclRow, GateRow, HeadRow, ledgerKey } from "../protocol/ledger/rows.ts";
+import { kvKeyOf } from "../core/contract/broker-subjects.ts";
+import { dlvDurable, dmDurable, spaceNames } from "../core/contract/names.ts";
+import { type Principal, type RandomBytes, dotForm, generateLifecycleUid } from "../core/contract/principals.ts";
+import { CHAT_ACTOR } from "../core/contract/grammar.ts";
+import { ActorRow } from "../identity/rows/actors.ts";
+import { groupOf, parseLifecycle } from "../messaging/rows.ts";
+import { AclRow, GateRow, HeadRow, ledgerKey } from "../identity/rows/ledger.ts";
 import { CONSUMERS, ConsumerLine, Line, type Manifest, damagedBackup, partFile } from "./format.ts";
 import { readLines } from "./lines.ts";
 

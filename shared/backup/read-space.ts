@@ -14,17 +14,17 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type ConsumerState, consumersOf } from "../broker/consumers/list.ts";
-import { numberIn } from "../broker/api.ts";
-import { streamState } from "../broker/streams/ensure.ts";
-import { leaderLast } from "../broker/storage/reads.ts";
-import { kvKey } from "../protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../protocol/base/errors.ts";
-import { bucketStream, spaceNames } from "../protocol/base/names.ts";
-import { type StoredMarker, currentMarkers } from "../broker/storage/markers.ts";
-import { SPACE_KEY } from "../protocol/chat/channel-config.ts";
-import { SpaceSettings } from "../protocol/chat/space-settings.ts";
-import { spaceSubjects } from "../protocol/base/subjects.ts";
+import { type ConsumerState, consumersOf } from "../core/broker/consumers/list.ts";
+import { numberIn } from "../core/broker/api.ts";
+import { streamState } from "../core/broker/streams/ensure.ts";
+import { leaderLast } from "../core/broker/storage/reads.ts";
+import { kvKey } from "../core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../core/contract/names.ts";
+import { type StoredMarker, currentMarkers } from "../messaging/server/markers.ts";
+import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
+import { SpaceSettings } from "../core/contract/space-settings.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
 import { sealFolder } from "./folder.ts";
 import {
   CONSUMERS,
@@ -49,7 +49,7 @@ import { GOALS, goalLines } from "./goals.ts";
 import { digestFile, writeLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
-import { currentRows } from "./rows.ts";
+import { currentRows } from "./stored-rows.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
 import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
 

@@ -12,19 +12,19 @@
  *    actor is not enrolled again, or if it is newer than fan-out's saved position (marker) and so will be rewritten.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ensureConsumer, ensureStreams } from "../broker/streams/ensure.ts";
-import { deleteStream, type RestoredMessage, recreateStream } from "../broker/streams/recreate.ts";
-import { roleConsumer, spaceStreams } from "../broker/streams/resources.ts";
-import { type Writer, createWriter } from "../broker/storage/write.ts";
-import { brokerLedgerStore } from "../ledger/broker-store.ts";
-import { Header } from "../protocol/base/headers.ts";
-import { encodeJson } from "../protocol/base/json.ts";
-import { roleDurable, spaceNames } from "../protocol/base/names.ts";
-import { type RandomBytes, dotForm, principal } from "../protocol/base/principals.ts";
-import { spaceSubjects } from "../protocol/base/subjects.ts";
-import { SPACE_KEY } from "../protocol/chat/channel-config.ts";
-import { SpaceSettings } from "../protocol/chat/space-settings.ts";
-import { type MarkerRow, groupOf, memberOf } from "../protocol/ledger/member-rows.ts";
+import { ensureConsumer, ensureStreams } from "../core/broker/streams/ensure.ts";
+import { deleteStream, type RestoredMessage, recreateStream } from "../core/broker/streams/recreate.ts";
+import { roleConsumer, spaceStreams } from "../core/broker/streams/resources.ts";
+import { type Writer, createWriter } from "../core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../identity/server/broker-store.ts";
+import { Header } from "../core/contract/headers.ts";
+import { encodeJson } from "../core/contract/json.ts";
+import { roleDurable, spaceNames } from "../core/contract/names.ts";
+import { type RandomBytes, dotForm, principal } from "../core/contract/principals.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
+import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
+import { SpaceSettings } from "../core/contract/space-settings.ts";
+import { type MarkerRow, groupOf, memberOf } from "../messaging/rows.ts";
 import { assertExclusiveAccess } from "./exclusive-access.ts";
 import {
   type AuthorityOptions,

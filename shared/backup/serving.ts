@@ -7,14 +7,14 @@
  * 3. Callers' keys are restored but invalid, because they belong to lifecycles that the restore retires.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { isCode } from "../broker/errors.ts";
-import { streamState } from "../broker/streams/ensure.ts";
-import { type RestoredMessage, recreateStream } from "../broker/streams/recreate.ts";
-import type { StreamSpec } from "../broker/streams/resources.ts";
-import { ErrorCode } from "../protocol/base/errors.ts";
-import { Header } from "../protocol/base/headers.ts";
-import { spaceNames } from "../protocol/base/names.ts";
-import { servingSubjects } from "../protocol/serving/subjects.ts";
+import { isCode } from "../core/broker/errors.ts";
+import { streamState } from "../core/broker/streams/ensure.ts";
+import { type RestoredMessage, recreateStream } from "../core/broker/streams/recreate.ts";
+import type { StreamSpec } from "../core/broker/streams/resources.ts";
+import { ErrorCode } from "../core/contract/errors.ts";
+import { Header } from "../core/contract/headers.ts";
+import { spaceNames } from "../core/contract/names.ts";
+import { servingSubjects } from "../serving/contract/subjects.ts";
 import { Line, type Manifest } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";

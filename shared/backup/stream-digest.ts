@@ -1,6 +1,6 @@
 /** Counts and hashes a stream's messages, to compare what was written with what is read back. */
 import { createHash } from "node:crypto";
-import type { RestoredMessage } from "../broker/streams/recreate.ts";
+import type { RestoredMessage } from "../core/broker/streams/recreate.ts";
 
 export type StreamDigest = { readonly count: number; readonly sha256: string };
 

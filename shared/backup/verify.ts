@@ -3,18 +3,18 @@
  * settings fails the restore with an error that names it.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { consumersOf } from "../broker/consumers/list.ts";
-import { streamState, verifyStreams } from "../broker/streams/ensure.ts";
-import { historyLimits, setHistoryLimits } from "../broker/streams/limits.ts";
-import type { StreamSpec } from "../broker/streams/resources.ts";
-import type { RestoredMessage } from "../broker/streams/recreate.ts";
-import type { LedgerStore } from "../ledger/store.ts";
-import { readRow } from "../ledger/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../protocol/base/errors.ts";
-import { bucketStream, dlvDurable, dmDurable, spaceNames } from "../protocol/base/names.ts";
-import { dotForm } from "../protocol/base/principals.ts";
-import { spaceSubjects } from "../protocol/base/subjects.ts";
-import { GateRow, HeadRow, ledgerKey } from "../protocol/ledger/rows.ts";
+import { consumersOf } from "../core/broker/consumers/list.ts";
+import { streamState, verifyStreams } from "../core/broker/streams/ensure.ts";
+import { historyLimits, setHistoryLimits } from "../core/broker/streams/limits.ts";
+import type { StreamSpec } from "../core/broker/streams/resources.ts";
+import type { RestoredMessage } from "../core/broker/streams/recreate.ts";
+import type { LedgerStore } from "../identity/server/store.ts";
+import { readRow } from "../identity/server/store.ts";
+import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
+import { bucketStream, dlvDurable, dmDurable, spaceNames } from "../core/contract/names.ts";
+import { dotForm } from "../core/contract/principals.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
+import { GateRow, HeadRow, ledgerKey } from "../identity/rows/ledger.ts";
 import { CONTENT, type Content, type Manifest, type Store, partStream } from "./format.ts";
 import { lineOf, storedMessages } from "./messages.ts";
 import { inParallel } from "./parallel.ts";

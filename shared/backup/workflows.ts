@@ -7,21 +7,21 @@
  *    admission moves to a `restored` key, where it grants nothing.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { isCode } from "../broker/errors.ts";
-import { leaderNext } from "../broker/storage/leader.ts";
-import { createWriter } from "../broker/storage/write.ts";
-import { streamState } from "../broker/streams/ensure.ts";
-import { kvKey, kvKeyOf } from "../protocol/base/broker-subjects.ts";
-import { ErrorCode } from "../protocol/base/errors.ts";
-import { encodeJson, parseJson } from "../protocol/base/json.ts";
-import { bucketStream, spaceNames } from "../protocol/base/names.ts";
-import { Activation, Admission, RUN_RECORD_KINDS, admissionKey, runRecordKey } from "../protocol/run/records.ts";
-import { RunRow, ScheduleRow, workflowKey } from "../protocol/run/rows.ts";
+import { isCode } from "../core/broker/errors.ts";
+import { leaderNext } from "../core/broker/storage/leader.ts";
+import { createWriter } from "../core/broker/storage/write.ts";
+import { streamState } from "../core/broker/streams/ensure.ts";
+import { kvKey, kvKeyOf } from "../core/contract/broker-subjects.ts";
+import { ErrorCode } from "../core/contract/errors.ts";
+import { encodeJson, parseJson } from "../core/contract/json.ts";
+import { bucketStream, spaceNames } from "../core/contract/names.ts";
+import { Activation, Admission, RUN_RECORD_KINDS, admissionKey, runRecordKey } from "../workflows/rows/records.ts";
+import { RunRow, ScheduleRow, workflowKey } from "../workflows/rows/runs.ts";
 import { Line, type Manifest } from "./format.ts";
 import { readLines } from "./lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "./messages.ts";
 import type { Plan } from "./plan.ts";
-import { isPruned } from "../broker/storage/stored-headers.ts";
+import { isPruned } from "../core/broker/storage/stored-headers.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 

@@ -1,8 +1,8 @@
 /** MCP tools that start and stop managed agents. They need the capability `spawn`. */
 import { z } from "zod";
-import { waitAtMost } from "../async/wait.ts";
-import { agentsOf } from "../client/agents/agents.ts";
-import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
+import { waitAtMost } from "../core/async/wait.ts";
+import { agentsOf } from "../agents/client/agents.ts";
+import { CapabilityName } from "../endpoints/contract/wire/capabilities.ts";
 import { clip, formatList, formatObject } from "./format.ts";
 import { type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";
 

@@ -1,13 +1,13 @@
 /** MCP tools that list endpoints, describe their commands and call them. */
 import { z } from "zod";
-import type { CallTarget } from "../client/rpc/call-target.ts";
-import type { Session } from "../client/session/types.ts";
-import { badRequest } from "../protocol/base/errors.ts";
-import { inexactNumberOffset } from "../protocol/base/exact-json.ts";
-import { parseJson } from "../protocol/base/json.ts";
-import { dotForm } from "../protocol/base/principals.ts";
-import type { SchemaClosure } from "../protocol/contract/closure.ts";
-import { AuthzMode } from "../protocol/endpoint/grammar.ts";
+import type { CallTarget } from "../endpoints/client/call-target.ts";
+import type { Session } from "../sdk/session/types.ts";
+import { badRequest } from "../core/contract/errors.ts";
+import { inexactNumberOffset } from "../core/contract/exact-json.ts";
+import { parseJson } from "../core/contract/json.ts";
+import { dotForm } from "../core/contract/principals.ts";
+import type { SchemaClosure } from "../endpoints/contract/schema/closure.ts";
+import { AuthzMode } from "../endpoints/contract/wire/grammar.ts";
 import { formatList, formatObject } from "./format.ts";
 import { awaitGoal, continueGoal, submitIfAction } from "./goal-calls.ts";
 import { NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";

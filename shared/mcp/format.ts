@@ -3,11 +3,11 @@
  *
  * Text that a peer controls appears only inside JSON strings, so it cannot end its line or forge a field.
  */
-import { wellFormedJson } from "../protocol/base/json.ts";
-import type { InboxItem } from "../client/inbox/item.ts";
-import { describeNotice, peerLabel } from "../client/publish/peer-label.ts";
-import type { CotalError } from "../protocol/base/errors.ts";
-import { AUTOMATIC_PART } from "../protocol/chat/parts.ts";
+import { wellFormedJson } from "../core/contract/json.ts";
+import type { InboxItem } from "../messaging/client/inbox/item.ts";
+import { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
+import type { CotalError } from "../core/contract/errors.ts";
+import { AUTOMATIC_PART } from "../messaging/contract/parts.ts";
 
 /** Maximum size of a tool result, not counting a final summary line. */
 export const MAX_RESULT_BYTES = 16 * 1024;

@@ -2,14 +2,14 @@
  * The part of `cotal_invoke` that handles actions. A tool call must return soon, so for an unfinished goal it returns
  * the goal's id, with which the model can call again.
  */
-import { isCode } from "../broker/errors.ts";
-import { goalFailure } from "../client/goals/handle.ts";
-import { isFinal } from "../client/goals/notices.ts";
-import type { Goal } from "../client/goals/types.ts";
-import type { Session } from "../client/session/types.ts";
-import type { GoalStatus } from "../protocol/api/goal-shapes.ts";
-import { ErrorCode } from "../protocol/base/errors.ts";
-import { GoalCommand } from "../protocol/journal/subjects.ts";
+import { isCode } from "../core/broker/errors.ts";
+import { goalFailure } from "../actions/client/handle.ts";
+import { isFinal } from "../actions/client/notices.ts";
+import type { Goal } from "../actions/client/types.ts";
+import type { Session } from "../sdk/session/types.ts";
+import type { GoalStatus } from "../actions/contract/goal-shapes.ts";
+import { ErrorCode } from "../core/contract/errors.ts";
+import { GoalCommand } from "../actions/contract/subjects.ts";
 import { formatObject } from "./format.ts";
 
 /** Well below the 60 seconds after which MCP clients usually give up. */

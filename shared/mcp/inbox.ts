@@ -9,10 +9,10 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import pLimit from "p-limit";
-import type { InboxItem } from "../client/inbox/item.ts";
-import type { Session } from "../client/session/types.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../protocol/base/errors.ts";
-import { isMentioned } from "../protocol/base/agent-names.ts";
+import type { InboxItem } from "../messaging/client/inbox/item.ts";
+import type { Session } from "../sdk/session/types.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../core/contract/errors.ts";
+import { isMentioned } from "../core/contract/agent-names.ts";
 import { countFitting, messageLines } from "./format.ts";
 
 export type Batch = {

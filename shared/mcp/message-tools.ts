@@ -1,9 +1,9 @@
 /** Tools that send and read messages. */
 import { z } from "zod";
-import { describeAudience } from "../client/publish/audience.ts";
-import type { MessageOptions } from "../client/publish/compose.ts";
-import type { Sent } from "../client/session/types.ts";
-import { concreteChannel } from "../protocol/base/channels.ts";
+import { describeAudience } from "../messaging/client/publish/audience.ts";
+import type { MessageOptions } from "../messaging/client/publish/compose.ts";
+import type { Sent } from "../sdk/session/types.ts";
+import { concreteChannel } from "../core/contract/channels.ts";
 import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts";
 import { type Tool, defineTool, isNotObserver } from "./tool.ts";
 

@@ -1,12 +1,12 @@
 /** The MCP tool that starts and manages workflow runs. It cannot answer checkpoints, which are for people. */
 import { z } from "zod";
-import { readAllSteps, runsOf } from "../client/runs/runs.ts";
-import type { Runs } from "../client/runs/types.ts";
-import { badRequest } from "../protocol/base/errors.ts";
-import { parseJson } from "../protocol/base/json.ts";
-import { dotForm } from "../protocol/base/principals.ts";
-import { CapabilityName } from "../protocol/endpoint/capabilities.ts";
-import { MAX_WAIT_MS, type RunSummary } from "../protocol/run/shapes.ts";
+import { readAllSteps, runsOf } from "../workflows/client/runs.ts";
+import type { Runs } from "../workflows/client/types.ts";
+import { badRequest } from "../core/contract/errors.ts";
+import { parseJson } from "../core/contract/json.ts";
+import { dotForm } from "../core/contract/principals.ts";
+import { CapabilityName } from "../endpoints/contract/wire/capabilities.ts";
+import { MAX_WAIT_MS, type RunSummary } from "../workflows/contract/shapes.ts";
 import { formatList, formatObject } from "./format.ts";
 import { type Tool, defineTool } from "./tool.ts";
 
@@ -101,7 +101,7 @@ async function turnsOf(runs: Runs, runId: string, me: string) {
 const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
 const withCursor = (rows: object[], cursor?: string | number) =>
   cursor === undefined ? rows : [{ cursor: String(cursor) }, ...rows];
-const language = () => import("../language/index.ts");
+const language = () => import("../workflows/language/index.ts");
 
 const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs, me: string) => Promise<object | object[]>>> =
   {

@@ -3,7 +3,7 @@ import type { Readable, Writable } from "node:stream";
 import { type CallToolResult, McpServer, type ServerContext } from "@modelcontextprotocol/server";
 import { serveStdio } from "@modelcontextprotocol/server/stdio";
 import manifest from "../../package.json" with { type: "json" };
-import { toCotalError } from "../protocol/base/errors.ts";
+import { toCotalError } from "../core/contract/errors.ts";
 import { AGENT_TOOLS } from "./agent-tools.ts";
 import { ENDPOINT_TOOLS } from "./endpoint-tools.ts";
 import { formatError } from "./format.ts";

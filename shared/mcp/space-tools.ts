@@ -1,12 +1,12 @@
 /** Tools for identity, presence and channel membership. */
 import { z } from "zod";
-import { peerLabel } from "../client/publish/peer-label.ts";
-import type { Session } from "../client/session/types.ts";
-import { DeliveryCommand } from "../grants/commands.ts";
-import { DurableLeaveAnswer } from "../protocol/api/delivery-shapes.ts";
-import { channelPattern } from "../protocol/base/channels.ts";
-import { PresenceStatus } from "../protocol/chat/presence.ts";
-import { EndpointName } from "../protocol/endpoint/grammar.ts";
+import { peerLabel } from "../messaging/client/publish/peer-label.ts";
+import type { Session } from "../sdk/session/types.ts";
+import { DeliveryCommand } from "../core/contract/command-names.ts";
+import { DurableLeaveAnswer } from "../messaging/contract/delivery-shapes.ts";
+import { channelPattern } from "../core/contract/channels.ts";
+import { PresenceStatus } from "../messaging/contract/presence.ts";
+import { EndpointName } from "../endpoints/contract/wire/grammar.ts";
 import { clip, formatList, formatObject } from "./format.ts";
 import { type Agent, type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool, isNotObserver } from "./tool.ts";
 

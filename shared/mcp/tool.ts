@@ -1,6 +1,6 @@
 /** Types shared by the MCP tools: a tool's definition, and the connected agent that it acts as. */
 import { z } from "zod";
-import type { Session } from "../client/session/types.ts";
+import type { Session } from "../sdk/session/types.ts";
 import type { BatchInbox } from "./inbox.ts";
 
 /** Decides which tools are listed. The broker enforces the actual permissions. */

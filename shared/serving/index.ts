@@ -1,12 +1,6 @@
 /** `cotal/serving`: the client for durable commands over HTTP, and the adapter for the endpoints that handle them. */
-export type {
-  CallerProfile,
-  Discovery,
-  Disposition,
-  OperationStatus,
-  Receipt,
-} from "../protocol/serving/http-shapes.ts";
-export { type Reason, Refusal } from "../protocol/serving/refusals.ts";
+export type { CallerProfile, Discovery, Disposition, OperationStatus, Receipt } from "./contract/http-shapes.ts";
+export { type Reason, Refusal } from "./contract/refusals.ts";
 export { type ApplicationOptions, type Invocation, servingApplication } from "./application.ts";
 export {
   type Recovered,
@@ -14,4 +8,4 @@ export {
   ServingClient,
   type ServingClientOptions,
   type WaitOptions,
-} from "./client.ts";
+} from "./client/client.ts";

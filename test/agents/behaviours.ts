@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
-import type { PresetName } from "../../shared/agents/persona.ts";
+import type { PresetName } from "../../shared/agents/files/persona.ts";
 import type { Step } from "./coding-model.ts";
 import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";

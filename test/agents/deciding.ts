@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
-import type { PresetName } from "../../shared/agents/persona.ts";
+import type { PresetName } from "../../shared/agents/files/persona.ts";
 import type { Step } from "./coding-model.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
 

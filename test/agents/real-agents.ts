@@ -1,7 +1,7 @@
 /** Starts real agent programs under real runners, on an offline machine with a scripted model. */
 import { join } from "node:path";
 import { PROGRAMS } from "../../services/manager/runner/programs.ts";
-import type { Persona, PresetName } from "../../shared/agents/persona.ts";
+import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
 import { OWNER, type TestAgent, runnersOf } from "../support/runners.ts";
 import { sessionsOf, take } from "../support/sessions.ts";
 import { startSpace } from "../support/space.ts";

@@ -1,5 +1,5 @@
 /** One server process of the `actions` benchmark. Exits with its parent. */
-import { hostEndpoint } from "../../shared/endpoint/index.ts";
+import { hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { JOBS, echo, jobHandlers } from "../support/jobs-endpoint.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { serveBareExecutor, serveBareWriter } from "./actions-bare.ts";

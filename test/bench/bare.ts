@@ -6,10 +6,10 @@
  */
 import { type JetStreamClient, type StoredMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { type NatsConnection, connect, credsAuthenticator, nuid } from "@nats-io/transport-node";
-import { inboxPrefix, kvAll } from "../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, dmDurable, spaceNames } from "../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import { parseCreds } from "../../shared/trust/creds.ts";
+import { inboxPrefix, kvAll } from "../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { parseCreds } from "../../shared/identity/keys/creds.ts";
 import { type Jobs, type Setup, complete, pause, perSecond, pipelined, sinceStamp, stamp } from "./jobs.ts";
 import { drainByPulls } from "./pulls.ts";
 

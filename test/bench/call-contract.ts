@@ -1,6 +1,6 @@
 /** Minimal single-command endpoints for the `call` benchmark. */
 import { z } from "zod";
-import { defineCluster } from "../../shared/protocol/contract/declare.ts";
+import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
 
 export const SPACE = "bench";
 export const ENDPOINT = "com.acme.bench";

@@ -1,8 +1,8 @@
 /** Serves both sides of the `call` benchmark from one process, for equal conditions. Exits with its parent. */
 import { type NatsConnection, connect } from "@nats-io/transport-node";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import { createValidators } from "../../shared/protocol/contract/validators.ts";
-import { handlersOf, serveEndpoint } from "../../shared/serve/serve.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
+import { handlersOf, serveEndpoint } from "../../shared/endpoints/server/serve.ts";
 import { artifactsOf, startReads } from "../support/foreign-endpoint.ts";
 import { serveFloor } from "./call-bare.ts";
 import {

@@ -8,7 +8,7 @@
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { Route, endpointSubjects } from "../../shared/protocol/endpoint/grammar.ts";
+import { Route, endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { bareCall, floorCaller, gatherBare } from "./call-bare.ts";
 import { BARE_SILENT, COMMAND, ENDPOINT, SILENT, SPACE, TEXT } from "./call-contract.ts";
 import { type CallWorld, openCallWorld } from "./call-world.ts";

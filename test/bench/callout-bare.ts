@@ -8,18 +8,18 @@
 import { createServer } from "node:http";
 import { createRemoteJWKSet, jwtVerify } from "jose";
 import { readAuthKeys } from "../../services/auth/keys.ts";
-import { NO_COMMANDS } from "../../shared/grants/client-profiles.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { rootCredentialId } from "../../shared/ledger/credentials/root.ts";
-import { encodeToken, principal } from "../../shared/protocol/base/principals.ts";
-import { DEFAULT_LIMITS } from "../../shared/protocol/chat/space-settings.ts";
-import { bearerAudience } from "../../shared/trust/auth-folder.ts";
-import { MAX_BEARER_SECONDS, signBearer } from "../../shared/trust/bearer.ts";
-import { allowResponse } from "../../shared/trust/callout.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { type SigningKey, newKey } from "../../shared/trust/keys.ts";
-import { ownerToken } from "../../shared/trust/owner.ts";
-import { sentinelUser } from "../../shared/trust/sentinel.ts";
+import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { rootCredentialId } from "../../shared/identity/server/credentials/root.ts";
+import { encodeToken, principal } from "../../shared/core/contract/principals.ts";
+import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
+import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
+import { MAX_BEARER_SECONDS, signBearer } from "../../shared/identity/keys/bearer.ts";
+import { allowResponse } from "../../shared/identity/keys/callout.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { type SigningKey, newKey } from "../../shared/core/keys/keys.ts";
+import { ownerToken } from "../../shared/identity/keys/owner.ts";
+import { sentinelUser } from "../../shared/identity/keys/sentinel.ts";
 import {
   type Answer,
   bareUserJwt,

@@ -7,7 +7,7 @@
 import { randomBytes } from "node:crypto";
 import { Agent, request } from "node:http";
 import { connect as dial } from "node:net";
-import { connId, generateNonce } from "../../shared/protocol/base/principals.ts";
+import { connId, generateNonce } from "../../shared/core/contract/principals.ts";
 import { answerParent } from "./child.ts";
 import { pipelined } from "./jobs.ts";
 

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
-import { ExchangeAnswer, ExchangeHeader, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
+import { ExchangeAnswer, ExchangeHeader, ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
 import { LAUNCHER_ENV } from "../support/retained-memory.ts";

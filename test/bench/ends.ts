@@ -5,19 +5,19 @@
  * The baseline rewrites the same number of rows with nats.js, 64 at a time, which is the minimum cost of revoking them.
  */
 import { randomBytes } from "node:crypto";
-import { type Scanner, createScanner } from "../../shared/broker/consumers/scanner.ts";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { activate } from "../../shared/ledger/lifecycle/activation.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import { readGate } from "../../shared/ledger/transitions.ts";
-import { beginRetirement, completeRetirement } from "../../shared/ledger/lifecycle/retirement.ts";
-import { rootCredentialId } from "../../shared/ledger/credentials/root.ts";
-import { scanWithScanners } from "../../shared/ledger/scan.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { takeOver } from "../../shared/ledger/lifecycle/takeover.ts";
-import { type ScannedStore, scannedStream, scannerConsumer } from "../../shared/protocol/base/names.ts";
-import { dotForm, generateLifecycleUid } from "../../shared/protocol/base/principals.ts";
-import { type CredentialRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { type Scanner, createScanner } from "../../shared/core/broker/consumers/scanner.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { activate } from "../../shared/identity/server/lifecycle/activation.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { readGate } from "../../shared/identity/server/transitions.ts";
+import { beginRetirement, completeRetirement } from "../../shared/identity/server/lifecycle/retirement.ts";
+import { rootCredentialId } from "../../shared/identity/server/credentials/root.ts";
+import { scanWithScanners } from "../../shared/identity/server/scan.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { takeOver } from "../../shared/identity/server/lifecycle/takeover.ts";
+import { type ScannedStore, scannedStream, scannerConsumer } from "../../shared/core/contract/names.ts";
+import { dotForm, generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import { type CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { OWNER } from "../support/plane-dependencies.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { connectsByLedgerSize } from "./ledger-size.ts";

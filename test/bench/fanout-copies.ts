@@ -7,11 +7,11 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { join as joinPath } from "node:path";
 import { jetstream } from "@nats-io/jetstream";
-import { streamState } from "../../shared/broker/streams/ensure.ts";
-import { leaderLast } from "../../shared/broker/storage/reads.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import type { Lifecycle } from "../../shared/protocol/ledger/member-rows.ts";
+import { streamState } from "../../shared/core/broker/streams/ensure.ts";
+import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import type { Lifecycle } from "../../shared/messaging/rows.ts";
 import { type FanoutRig, joining, startFanoutRig } from "../support/fanout-rig.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { BENCH, type FanoutSizes, IN_FLIGHT, TEXT } from "./fanout-sizes.ts";

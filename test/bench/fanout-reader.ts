@@ -3,10 +3,10 @@
  * parent.
  */
 import { connect as dial, credsAuthenticator } from "@nats-io/transport-node";
-import { DEFAULT_LIMITS, connect } from "../../shared/client/index.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { dlvDurable, spaceNames } from "../../shared/protocol/base/names.ts";
-import { parseCreds } from "../../shared/trust/creds.ts";
+import { DEFAULT_LIMITS, connect } from "../../shared/sdk/index.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { dlvDurable, spaceNames } from "../../shared/core/contract/names.ts";
+import { parseCreds } from "../../shared/identity/keys/creds.ts";
 import { answerParent } from "./child.ts";
 import { type SideName, complete, pause, perSecond } from "./jobs.ts";
 import { drainByPulls } from "./pulls.ts";

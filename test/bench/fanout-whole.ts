@@ -4,9 +4,9 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { join as joinPath } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { AckBody, inboxPrefix, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
-import { dlvDurable, dmDurable, spaceNames } from "../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
+import { AckBody, inboxPrefix, jsApi } from "../../shared/core/contract/broker-subjects.ts";
+import { dlvDurable, dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import type { Minted } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";
 import type { Return } from "./fanout-reader.ts";

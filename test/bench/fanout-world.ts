@@ -4,10 +4,10 @@
  */
 import { jetstreamManager } from "@nats-io/jetstream";
 import { daemonMemory } from "../../launcher/daemon-memory.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { markerOf } from "../support/stored-copies.ts";

@@ -1,9 +1,9 @@
 /** The flooding member of the `flood` benchmark. It reconnects like any client, and floods until its parent stops it. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { openConnection } from "../../shared/broker/connection/connect.ts";
-import { connect } from "../../shared/client/index.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { parseCreds } from "../../shared/trust/creds.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { connect } from "../../shared/sdk/index.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { parseCreds } from "../../shared/identity/keys/creds.ts";
 import { flooder } from "../support/floods.ts";
 import { answerParent } from "./child.ts";
 import { pipelined } from "./jobs.ts";

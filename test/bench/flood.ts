@@ -7,7 +7,7 @@
 import { fork } from "node:child_process";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";
 import type { FloodOrder } from "./flood-member.ts";

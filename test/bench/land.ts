@@ -1,6 +1,6 @@
 /** `land`: a workflow that tests, commits and lands a change in a repository of 10,000 files, against a shell script. */
 import { execa } from "execa";
-import { runsOf } from "../../shared/client/runs/index.ts";
+import { runsOf } from "../../shared/workflows/client/index.ts";
 import { startManagedSpace } from "../support/managed-space.ts";
 import { createRepository, git, writeFiles } from "../support/repository.ts";
 import { type Report, benchLine } from "./line.ts";

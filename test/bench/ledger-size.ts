@@ -4,12 +4,12 @@
  */
 import { randomBytes } from "node:crypto";
 import { createInbox, type NatsConnection } from "@nats-io/transport-node";
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { generateLifecycleUid } from "../../shared/protocol/base/principals.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import type { ExchangeAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
-import { type CredentialRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
-import { rootCredentialId } from "../../shared/ledger/credentials/root.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
+import { type CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
+import { rootCredentialId } from "../../shared/identity/server/credentials/root.ts";
 import { startAuthService } from "../support/auth-service.ts";
 import { LAUNCHER_ENV } from "../support/retained-memory.ts";
 import { OWNER } from "../support/plane-dependencies.ts";

@@ -3,7 +3,7 @@
  *
  * The broker, provisioner, sender and receiver are separate processes on one machine.
  */
-import { DEFAULT_LIMITS } from "../../shared/client/index.ts";
+import { DEFAULT_LIMITS } from "../../shared/sdk/index.ts";
 import { type Metric, type Report, benchLine, percentile } from "./line.ts";
 import type { SideName } from "./jobs.ts";
 import { type Both, inTurn } from "./rounds.ts";

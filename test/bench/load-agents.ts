@@ -4,8 +4,8 @@
  */
 import { AckPolicy, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { type NatsConnection, connect as dial, credsAuthenticator, nuid } from "@nats-io/transport-node";
-import { DEFAULT_LIMITS, connect } from "../../shared/client/index.ts";
-import { AckBody, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
+import { DEFAULT_LIMITS, connect } from "../../shared/sdk/index.ts";
+import { AckBody, jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { answerParent } from "./child.ts";
 import { type SideName, pause, sinceStamp, stamp } from "./jobs.ts";
 import { type Crew, type Outage, type Shift, type Told, actorOf } from "./load-crew.ts";

@@ -1,5 +1,5 @@
 /** IPC messages between the `load` benchmark and its agent processes. */
-import type { Limits } from "../../shared/client/index.ts";
+import type { Limits } from "../../shared/sdk/index.ts";
 import type { SideName } from "./jobs.ts";
 import type { Spread } from "./spread.ts";
 

@@ -9,7 +9,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
 import { markerOf } from "../support/stored-copies.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { ask, endChild } from "./child.ts";

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { signedIn } from "../../cli/signed-in.ts";
 import { ROOT, bundleCli, bundleLibrary, bundleServices } from "../../scripts/build/bundles.ts";
-import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/managed-space.ts";
 import { BUILD_DIRECTORY } from "../support/programs.ts";
 import { type Metric, type Report, benchLine } from "./line.ts";

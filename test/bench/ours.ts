@@ -1,5 +1,5 @@
 /** The jobs through the SDK, as any user would write them. */
-import { DEFAULT_LIMITS, type Inbox, connect } from "../../shared/client/index.ts";
+import { DEFAULT_LIMITS, type Inbox, connect } from "../../shared/sdk/index.ts";
 import { type Jobs, type Setup, complete, pause, perSecond, pipelined, sinceStamp, stamp } from "./jobs.ts";
 
 export async function ours(setup: Setup): Promise<Jobs> {

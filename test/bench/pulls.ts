@@ -1,6 +1,6 @@
 /** The baseline for a session's inbox: drains a durable with single nats.js pulls. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { AckBody, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
+import { AckBody, jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { perSecond } from "./jobs.ts";
 
 const EXPIRES_NS = 2e9;

@@ -1,7 +1,7 @@
 /** How long a local space takes to work again after its processes are killed repeatedly. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { signedIn } from "../../cli/signed-in.ts";
-import { connect } from "../../shared/client/index.ts";
+import { connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, startPlane } from "../support/cli.ts";
 import { until } from "../support/until.ts";
 import { type Report, benchLine } from "./line.ts";

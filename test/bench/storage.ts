@@ -6,7 +6,7 @@ import { globSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { finishAgentRun, storedBytes, writeAskingPersona } from "../support/stored-work.ts";
 import { until } from "../support/until.ts";

@@ -1,6 +1,6 @@
 /** Lists a schema's fields as lines, so that a compatible change only adds lines. */
 import type { z } from "zod";
-import { zodSchema } from "../../shared/protocol/contract/zod-schema.ts";
+import { zodSchema } from "../../shared/endpoints/contract/schema/zod-schema.ts";
 
 type Schema = z.core.JSONSchema.JSONSchema;
 

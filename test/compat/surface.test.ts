@@ -5,7 +5,7 @@
 import { cpSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readTeamFile } from "../../shared/agents/team-file.ts";
+import { readTeamFile } from "../../shared/agents/files/team-file.ts";
 import { CHECKOUT, SECOND_RELEASE, cliAt, extractRelease, hasRelease, scratchDirectory } from "./release.ts";
 import { currentSurface } from "./surface.ts";
 

@@ -14,11 +14,11 @@ import manifest from "../../package.json" with { type: "json" };
 import { child, children, parseSource, resolveImport } from "../../scripts/check/source.ts";
 import { generateMetrics } from "../../scripts/generate/metrics.ts";
 import { UNAUTHENTICATED_PATHS } from "../../services/auth/edge/http-refusals.ts";
-import { PersonaFields } from "../../shared/agents/persona.ts";
-import { AGENT_PATH_PREFIX, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { ErrorCode } from "../../shared/protocol/base/errors.ts";
-import type { ClusterDeclaration } from "../../shared/protocol/contract/declare.ts";
-import { ServingRoute } from "../../shared/protocol/serving/http-shapes.ts";
+import { PersonaFields } from "../../shared/agents/files/persona.ts";
+import { AGENT_PATH_PREFIX, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
+import type { ClusterDeclaration } from "../../shared/endpoints/contract/schema/declare.ts";
+import { ServingRoute } from "../../shared/serving/contract/http-shapes.ts";
 import { fieldsOf } from "./schema-fields.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");

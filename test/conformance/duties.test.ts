@@ -1,12 +1,12 @@
 /** One test for each of a client's fourteen duties (§12). */
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { streamState } from "../../shared/broker/streams/ensure.ts";
-import { type StoredEntry, leaderGet, leaderNext } from "../../shared/broker/storage/reads.ts";
-import { jsApi, kvAll, kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, dmDurable, spaceNames } from "../../shared/protocol/base/names.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
+import { streamState } from "../../shared/core/broker/streams/ensure.ts";
+import { type StoredEntry, leaderGet, leaderNext } from "../../shared/core/broker/storage/reads.ts";
+import { jsApi, kvAll, kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { failure } from "../support/refusal.ts";
 import { type Sessions, type TestSession, sessionsOf, take } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { approvalId, connect } from "../../shared/client/index.ts";
-import type { CheckpointRequest, Host } from "../../shared/endpoint/index.ts";
+import { approvalId, connect } from "../../shared/sdk/index.ts";
+import type { CheckpointRequest, Host } from "../../shared/sdk/endpoint/index.ts";
 import { type TestPlane, cli, startPlane } from "../support/cli.ts";
 import { DEPLOY, deployed, hostDeploy, release } from "../support/deploy-endpoint.ts";
 

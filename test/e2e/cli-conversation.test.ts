@@ -8,8 +8,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { renewIfExpiring } from "../../cli/auth/identity.ts";
 import { resolveTarget } from "../../cli/connection/target.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { type TestPlane, cli, eventually, including, matching, startCli, startPlane, textsOf } from "../support/cli.ts";
 
 // Each test runs many processes, so allow for slow machines.

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { EDIT_OPTION } from "../../services/manager/runner/scripted/script.ts";
-import { timingsEnv } from "../../shared/async/timings.ts";
+import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { cli, planeOn } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";
 import { programFile } from "../support/programs.ts";

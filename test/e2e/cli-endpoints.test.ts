@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { builtinContract } from "../../shared/protocol/api/builtin-contracts.ts";
+import { builtinContract } from "../../shared/profiles/builtin-contracts.ts";
 import { type Item, type TestPlane, cli, stopAllProcesses, eventually, matching, startPlane } from "../support/cli.ts";
 import { type Foreign, NOTHING, startForeign } from "../support/foreign-endpoint.ts";
 

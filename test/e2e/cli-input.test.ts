@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
-import { connect } from "../../shared/client/index.ts";
+import { connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, cli, startPlane, textsOf } from "../support/cli.ts";
 
 let plane: TestPlane;

@@ -15,9 +15,9 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { type LoginLocation, type ProviderLogin, loginPath, readLogin, writeLogin } from "../../cli/auth/login-file.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { AuthFile } from "../../shared/trust/auth-folder.ts";
-import { newBearerJwk } from "../../shared/trust/bearer.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
+import { newBearerJwk } from "../../shared/identity/keys/bearer.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { type Person, followPages } from "../support/browsing.ts";
 import {

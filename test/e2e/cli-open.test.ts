@@ -2,7 +2,7 @@
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { type TestPlane, cli, eventually, matching, startPlane, textsOf } from "../support/cli.ts";
 
 // Each test runs many processes, so allow for slow machines.

@@ -7,7 +7,7 @@ import { memberCredentials } from "../../cli/auth/identity.ts";
 import { resolveTarget } from "../../cli/connection/target.ts";
 import { findRecipient } from "../../cli/messaging/recipient.ts";
 import { createOutput } from "../../cli/output/output.ts";
-import { type Session, type SessionOptions, connect } from "../../shared/client/index.ts";
+import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, eventually, matching, startPlane } from "../support/cli.ts";
 import { take } from "../support/sessions.ts";
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Host } from "../../shared/endpoint/index.ts";
+import type { Host } from "../../shared/sdk/endpoint/index.ts";
 import { ServingClient } from "../../shared/serving/index.ts";
 import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
 import { freePort } from "../support/nats-server.ts";

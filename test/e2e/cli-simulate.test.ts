@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
-import { BUILTINS } from "../../shared/language/engine/builtins.ts";
-import { compile, dryRun, parseScript } from "../../shared/language/index.ts";
+import { BUILTINS } from "../../shared/workflows/language/engine/builtins.ts";
+import { compile, dryRun, parseScript } from "../../shared/workflows/language/index.ts";
 import { type CliResult, cli, matching } from "../support/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");

@@ -1,7 +1,7 @@
 /** Administrative commands for a signed-in user without the operator's credential (§10). */
 import { renameSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type Item, type TestPlane, startPlane } from "../support/cli.ts";
 
 // Each test runs several processes, so allow for slow machines.

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { signedIn } from "../../cli/signed-in.ts";
-import { type Session, type SessionOptions, connect } from "../../shared/client/index.ts";
-import { AuthzMode, defineCluster, handlersOf, hostEndpoint } from "../../shared/endpoint/index.ts";
+import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import { AuthzMode, defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { MAX_RESULT_BYTES } from "../../shared/mcp/format.ts";
 import { type TestPlane, matching, startPlane } from "../support/cli.ts";
 import { type McpAgent, startMcp, startRawMcp } from "../support/mcp.ts";

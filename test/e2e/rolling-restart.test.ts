@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { resolveTarget } from "../../cli/connection/target.ts";
 import { userCredentials } from "../../cli/auth/sign-in.ts";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, stopAllProcesses, eventually, startPlane } from "../support/cli.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";
 import { NOTHING_LOST, compare, startTraffic, storedIds } from "../support/traffic.ts";

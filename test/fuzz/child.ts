@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { closeSync, ftruncateSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import { threadCpuMs } from "../../shared/protocol/contract/meter.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import { threadCpuMs } from "../../shared/endpoints/contract/schema/meter.ts";
 import { TEST_SEED, seeded } from "../support/seeded.ts";
 import { mutate } from "./mutate.ts";
 import type { Target } from "./target.ts";

@@ -1,5 +1,5 @@
 /** Derives malformed inputs from valid ones. */
-import { parseJson } from "../../shared/protocol/base/json.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
 import type { SeededRandom } from "../support/seeded.ts";
 
 const MAX_BYTES = 128 * 1024;

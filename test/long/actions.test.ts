@@ -8,7 +8,7 @@ import { expectQuarantined } from "../support/malformed-submissions.ts";
 import { residentMiB } from "../support/process-usage.ts";
 import { startSpace } from "../support/space.ts";
 import { setTimeout as sleep } from "node:timers/promises";
-import { hostEndpoint } from "../../shared/endpoint/index.ts";
+import { hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { actions } from "../bench/actions.ts";
 import { JOBS, collect, jobHandlers, jobsEndpoint } from "../support/jobs-endpoint.ts";
 

@@ -13,17 +13,17 @@ import {
   checkEvidence,
   startEvidencePruning,
 } from "../../services/auth/plane/prune-natkeys.ts";
-import { leaderLast, rowPage } from "../../shared/broker/storage/reads.ts";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import { readRow } from "../../shared/ledger/store.ts";
-import { kvKey, sys } from "../../shared/protocol/base/broker-subjects.ts";
-import type { CotalError } from "../../shared/protocol/base/errors.ts";
-import { Header } from "../../shared/protocol/base/headers.ts";
-import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
-import { encodeToken } from "../../shared/protocol/base/principals.ts";
-import { type NatkeyRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
-import { GateRow } from "../../shared/protocol/ledger/rows.ts";
+import { leaderLast, rowPage } from "../../shared/core/broker/storage/reads.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { readRow } from "../../shared/identity/server/store.ts";
+import { kvKey, sys } from "../../shared/core/contract/broker-subjects.ts";
+import type { CotalError } from "../../shared/core/contract/errors.ts";
+import { Header } from "../../shared/core/contract/headers.ts";
+import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
+import { encodeToken } from "../../shared/core/contract/principals.ts";
+import { type NatkeyRow, actorKey } from "../../shared/identity/rows/actors.ts";
+import { GateRow } from "../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
 import { beginPlane, openPlane } from "../support/open-plane.ts";

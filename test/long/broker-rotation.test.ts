@@ -1,7 +1,7 @@
 /** Rotating the broker's keys: in a local space, on a cluster under traffic, and with a kill at every write. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ensureBrokerTrust } from "../../services/trust/broker-trust.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "../support/broker-rotation.ts";
 import { startPlane, textsOf } from "../support/cli.ts";
 import { startClusterWorld } from "../support/cluster-world.ts";

@@ -1,14 +1,14 @@
 /** Compares channel matching and containment with the broker's subscriptions and permissions. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type NatsConnection, connect } from "@nats-io/transport-node";
-import { NO_COMMANDS } from "../../shared/grants/client-profiles.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { contains, containedIn, covers, matches, overlap } from "../../shared/protocol/base/channels.ts";
-import { CotalError } from "../../shared/protocol/base/errors.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import { formatCreds, parseCreds } from "../../shared/trust/creds.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { contains, containedIn, covers, matches, overlap } from "../../shared/core/contract/channels.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { accountKeys, freshHolder, frontRoot } from "../support/holders.ts";
 import { type TestBroker, startBroker } from "../support/nats-server.ts";
 import { createProber } from "../support/probe.ts";

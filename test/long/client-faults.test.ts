@@ -9,14 +9,14 @@ import { type Sessions, sessionsOf, take, texts } from "../support/sessions.ts";
 import { nearMiss } from "../support/near-miss.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";
-import type { SessionOptions } from "../../shared/client/index.ts";
-import { NO_COMMANDS } from "../../shared/grants/client-profiles.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { formatCreds } from "../../shared/trust/creds.ts";
-import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
-import { SpaceFile } from "../../shared/trust/space-file.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import type { SessionOptions } from "../../shared/sdk/index.ts";
+import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { formatCreds } from "../../shared/identity/keys/creds.ts";
+import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
+import { SpaceFile } from "../../shared/identity/keys/space-file.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 
 describe("broker outages", () => {
   let space: TestSpace;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
-import { readLease } from "../../shared/broker/leases/lease.ts";
+import { readLease } from "../../shared/core/broker/leases/lease.ts";
 import { joining, startFanoutRig } from "../support/fanout-rig.ts";
 import { inGroups } from "../support/member-groups.ts";
 import { type Sessions, type TestSession, sessionsOf, take, texts } from "../support/sessions.ts";

@@ -3,8 +3,8 @@
  * instance clears it.
  */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { CheckAnswer, type Finding } from "../../shared/protocol/api/provisioner-shapes.ts";
-import type { EndpointGateRow } from "../../shared/protocol/ledger/endpoint-rows.ts";
+import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import type { EndpointGateRow } from "../../shared/identity/rows/endpoints.ts";
 import { startAuthService } from "../support/auth-service.ts";
 import { ENDPOINT, clockService, expectTakenOver } from "../support/clock-endpoint.ts";
 import { put } from "../support/raw-jetstream.ts";

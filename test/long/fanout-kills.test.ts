@@ -5,12 +5,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { leaderNext } from "../../shared/broker/storage/reads.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import type { Membership } from "../../shared/protocol/api/delivery-shapes.ts";
-import type { Lifecycle } from "../../shared/protocol/ledger/member-rows.ts";
+import { leaderNext } from "../../shared/core/broker/storage/reads.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import type { Membership } from "../../shared/messaging/contract/delivery-shapes.ts";
+import type { Lifecycle } from "../../shared/messaging/rows.ts";
 import { type FanoutRig, joining, leaving, startFanoutRig } from "../support/fanout-rig.ts";
 import { copiesOf } from "../support/stored-copies.ts";
 import type { Change } from "../../services/delivery/fanout/requests.ts";

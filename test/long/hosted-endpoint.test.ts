@@ -8,8 +8,8 @@ import {
   defineCluster,
   handlersOf,
   hostEndpoint,
-} from "../../shared/endpoint/index.ts";
-import { CotalError, ErrorCode, RETRY_AFTER } from "../../shared/protocol/base/errors.ts";
+} from "../../shared/sdk/endpoint/index.ts";
+import { CotalError, ErrorCode, RETRY_AFTER } from "../../shared/core/contract/errors.ts";
 import { eventually, matching } from "../support/cli.ts";
 import { startHosted } from "../support/hosted-process.ts";
 import { failure } from "../support/refusal.ts";

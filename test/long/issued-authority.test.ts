@@ -9,11 +9,11 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { type Issuance, createIssuance } from "../../services/auth/plane/issuance.ts";
 import { createPlaneDeps } from "../../services/auth/plane-dependencies.ts";
 import type { PlaneDeps } from "../../services/auth/plane/dependencies.ts";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
-import { dotForm, principal } from "../../shared/protocol/base/principals.ts";
-import { RetireLifecycleAnswer } from "../../shared/protocol/api/auth-shapes.ts";
-import type { ExchangeAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import { dotForm, principal } from "../../shared/core/contract/principals.ts";
+import { RetireLifecycleAnswer } from "../../shared/identity/contract/shapes.ts";
+import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import {
   type Caller,
   EndpointName,
@@ -21,11 +21,11 @@ import {
   deriveReply,
   endpointSubjects,
   parseRequestSubject,
-} from "../../shared/protocol/endpoint/grammar.ts";
-import { AttemptRow, type IssuedPermissions, issuedKey } from "../../shared/protocol/ledger/issued-rows.ts";
-import { CredentialRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
-import type { HandleSource, IssuedRef } from "../../shared/protocol/ledger/source-rows.ts";
-import { type SigningKey, newKey } from "../../shared/trust/keys.ts";
+} from "../../shared/endpoints/contract/wire/grammar.ts";
+import { AttemptRow, type IssuedPermissions, issuedKey } from "../../shared/identity/rows/issuances.ts";
+import { CredentialRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
+import type { HandleSource, IssuedRef } from "../../shared/identity/rows/sources.ts";
+import { type SigningKey, newKey } from "../../shared/core/keys/keys.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import {
   type BarrierCaller,

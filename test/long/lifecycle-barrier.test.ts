@@ -3,17 +3,17 @@
  * responder.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { type Principal, principal } from "../../shared/protocol/base/principals.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { type Principal, principal } from "../../shared/core/contract/principals.ts";
 import {
   ActorAnswer,
   ActorListAnswer,
   ActorRevokeAnswer,
   RetireLifecycleAnswer,
   TakeoverLifecycleAnswer,
-} from "../../shared/protocol/api/auth-shapes.ts";
-import { type ExchangeAnswer, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+} from "../../shared/identity/contract/shapes.ts";
+import { type ExchangeAnswer, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { eventually } from "../support/cli.ts";
 import {

@@ -3,9 +3,9 @@
  * until the server returns and the same operation completes (§13.1).
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Principal, principal } from "../../shared/protocol/base/principals.ts";
-import type { ExchangeAnswer } from "../../shared/protocol/api/exchange-shapes.ts";
-import { GateRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { type Principal, principal } from "../../shared/core/contract/principals.ts";
+import type { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
+import { GateRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { eventually, including } from "../support/cli.ts";
 import { failure } from "../support/refusal.ts";
 import { type UserCluster, startUserCluster } from "../support/user-cluster.ts";

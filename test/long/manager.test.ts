@@ -3,7 +3,7 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { Plane } from "../../shared/client/index.ts";
+import { Plane } from "../../shared/sdk/index.ts";
 import { cli, including, processesUsing } from "../support/cli.ts";
 import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 import {

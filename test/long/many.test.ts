@@ -1,6 +1,6 @@
 /** 300 agents join one space and receive a post. Then 60 are deprovisioned while the rest continue. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { sys } from "../../shared/protocol/base/broker-subjects.ts";
+import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { daemonCredential, freshHolder } from "../support/holders.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";
 import { type Minted, type TestSpace, startSpace } from "../support/space.ts";

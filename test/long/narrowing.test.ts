@@ -1,11 +1,11 @@
 /** The reply to a narrowed grant matches the state of the streams and broker at that moment (§8). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { ActorAnswer, ActorRevokeAnswer } from "../../shared/protocol/api/auth-shapes.ts";
-import { DevToken, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
-import { groupOf } from "../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { ActorAnswer, ActorRevokeAnswer } from "../../shared/identity/contract/shapes.ts";
+import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { groupOf } from "../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { type DeliveryService, startDeliveryService } from "../support/delivery-service.ts";
 import { inGroups } from "../support/member-groups.ts";

@@ -1,16 +1,16 @@
 /** The provisioner survives operator retirement, credential expiry and corruption in one space's ledger. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { scopeOptions } from "../support/scope.ts";
-import { openScope } from "../../shared/service/scope.ts";
+import { openScope } from "../../shared/daemon/scope.ts";
 import { openSpace } from "../../services/provisioner/open-space.ts";
 import { ensureOperatorCredential, ensureSpaceTrust } from "../../services/trust/space-trust.ts";
-import { leaderLast } from "../../shared/broker/storage/reads.ts";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { CredentialLifetime } from "../../shared/grants/matrix.ts";
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
-import { SPACE_KEY } from "../../shared/protocol/chat/channel-config.ts";
-import { CredentialRow, HeadRow, ledgerKey } from "../../shared/protocol/ledger/rows.ts";
+import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { CredentialLifetime } from "../../shared/profiles/matrix.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
+import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
+import { CredentialRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { NO_JOURNAL_HOOKS } from "../support/jobs-endpoint.ts";

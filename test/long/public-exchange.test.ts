@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { DevToken, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
+import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
 import { type AuthService, startAuthService } from "../support/auth-service.ts";
 import { newAuthority } from "../support/certificates.ts";
 import { type CliResult, cli, eventually, textsOf } from "../support/cli.ts";

@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
-import { GroupsShowAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
-import { GROUP_CHECK } from "../../shared/protocol/api/provisioner-shapes.ts";
+import { GroupsShowAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { GROUP_CHECK } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { startDeliveryService } from "../support/delivery-service.ts";
 import { failure } from "../support/refusal.ts";
 import { sessionsOf } from "../support/sessions.ts";

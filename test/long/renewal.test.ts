@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { runsOf } from "../../shared/client/runs/runs.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
-import { DAEMON_NAMES } from "../../shared/trust/daemons.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { runsOf } from "../../shared/workflows/client/runs.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { startManagedSpace } from "../support/managed-space.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/traffic.ts";
 

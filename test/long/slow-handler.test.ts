@@ -1,7 +1,7 @@
 /** A handler that takes minutes, with the ack wait that the broker really has (§8). */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AckBody, jsAck, jsApi } from "../../shared/protocol/base/broker-subjects.ts";
-import { dmDurable, spaceNames } from "../../shared/protocol/base/names.ts";
+import { AckBody, jsAck, jsApi } from "../../shared/core/contract/broker-subjects.ts";
+import { dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
 import { type Sessions, sessionsOf } from "../support/sessions.ts";
 import { type TestSpace, startSpace } from "../support/space.ts";
 import { until } from "../support/until.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test, vi } from "vitest";
 import { planePaths } from "../../launcher/state-folder.ts";
 import { runnerProgram } from "../../services/manager/runner/files.ts";
-import { runsOf } from "../../shared/client/runs/runs.ts";
+import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { matching } from "../support/cli.ts";
 import { collect, sigkill, startManagedSpace, untilAgent } from "../support/managed-space.ts";
 

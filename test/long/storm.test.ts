@@ -3,7 +3,7 @@
  * messages must be stored, and none delivered twice.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { CotalError, type InboxItem } from "../../shared/client/index.ts";
+import { CotalError, type InboxItem } from "../../shared/sdk/index.ts";
 import { injectFaults, schedule } from "../support/chaos.ts";
 import { type SeededRandom, randomFor, seeded } from "../support/seeded.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../support/sessions.ts";

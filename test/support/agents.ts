@@ -1,7 +1,7 @@
 /** SDK sessions that connect from the host to a compose project, using the exchange in its operator state. */
 import { expect } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 import { eventually } from "./cli.ts";
 import type { Compose } from "./compose.ts";
 

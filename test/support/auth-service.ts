@@ -4,16 +4,16 @@
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { connId } from "../../shared/protocol/base/principals.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { connId } from "../../shared/core/contract/principals.ts";
 import {
   DevToken,
   ExchangeAnswer,
   ExchangeHeader,
   ExchangePath,
   LocalExchangeFile,
-} from "../../shared/protocol/api/exchange-shapes.ts";
+} from "../../shared/identity/contract/exchange.ts";
 import { eventually } from "./cli.ts";
 import { recordState } from "./printed.ts";
 import type { TestSpace } from "./space.ts";

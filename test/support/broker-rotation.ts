@@ -4,9 +4,9 @@ import { execa } from "execa";
 import { expect } from "vitest";
 import { type BrokerTrust, ensureBrokerTrust, systemCredential } from "../../services/trust/broker-trust.ts";
 import { connectSystem, pushAccount } from "../../services/trust/system-account.ts";
-import { nowSeconds } from "../../shared/service/identity.ts";
-import { systemJwt } from "../../shared/trust/accounts.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { nowSeconds } from "../../shared/daemon/identity.ts";
+import { systemJwt } from "../../shared/profiles/accounts.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { runTrust, sourceFile } from "./programs.ts";
 import type { TestSpace } from "./space.ts";
 

@@ -1,11 +1,11 @@
 /** A broker with Cotal's accounts and callout configuration for several spaces. Tests start their own responders. */
 import { join } from "node:path";
 import { type NatsConnection, connect, jwtAuthenticator, tokenAuthenticator } from "@nats-io/transport-node";
-import { operatorJwt, type SpaceKeys, spaceAccounts, systemJwt } from "../../shared/trust/accounts.ts";
-import type { Responder } from "../../shared/trust/callout.ts";
-import { type SigningKey, newKey } from "../../shared/trust/keys.ts";
-import { sentinelUser } from "../../shared/trust/sentinel.ts";
-import { type CurveKey, newCurveKey } from "../../shared/trust/xkey.ts";
+import { operatorJwt, type SpaceKeys, spaceAccounts, systemJwt } from "../../shared/profiles/accounts.ts";
+import type { Responder } from "../../shared/identity/keys/callout.ts";
+import { type SigningKey, newKey } from "../../shared/core/keys/keys.ts";
+import { sentinelUser } from "../../shared/identity/keys/sentinel.ts";
+import { type CurveKey, newCurveKey } from "../../shared/core/keys/xkey.ts";
 import { bareUserJwt, connectResponder, nowSeconds } from "./callout-responder.ts";
 import { type TestBroker, startBroker } from "./nats-server.ts";
 

@@ -1,16 +1,16 @@
 /** A minimal auth callout responder. Tests supply the decision, and the benchmark baseline uses `acceptAll`. */
 import { type NatsConnection, connect, jwtAuthenticator } from "@nats-io/transport-node";
-import { sys } from "../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../shared/protocol/base/headers.ts";
+import { sys } from "../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../shared/core/contract/headers.ts";
 import {
   type CalloutRequest,
   type RequestFault,
   type Responder,
   allowResponse,
   readCalloutRequest,
-} from "../../shared/trust/callout.ts";
-import type { SigningKey } from "../../shared/trust/keys.ts";
-import { signedJwt } from "../../shared/trust/nats-jwt.ts";
+} from "../../shared/identity/keys/callout.ts";
+import type { SigningKey } from "../../shared/core/keys/keys.ts";
+import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
 
 export const CALLOUT_QUEUE = "callout";
 

@@ -1,8 +1,8 @@
 /** Chat session dependencies on an in-memory ledger. Pages are in write order, as on the broker. */
 import { createHash } from "node:crypto";
 import type { ChatDeps } from "../../services/auth/plane/chat/dependencies.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { chatKey } from "../../shared/protocol/ledger/chat-rows.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { chatKey } from "../../shared/identity/rows/chat-sessions.ts";
 import { NOW_MS, type TestPlaneDeps, memoryPlaneDeps } from "./plane-dependencies.ts";
 
 export type TestChatDeps = ChatDeps & Pick<TestPlaneDeps, "made" | "removed">;

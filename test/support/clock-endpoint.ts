@@ -1,7 +1,7 @@
 /** An endpoint that reports which instance answered. */
 import { expect, onTestFinished } from "vitest";
 import { z } from "zod";
-import { defineCluster, handlersOf, hostEndpoint } from "../../shared/endpoint/index.ts";
+import { defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import type { Minted, TestSpace } from "./space.ts";
 
 export const ENDPOINT = "com.example.clock";

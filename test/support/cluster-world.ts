@@ -1,7 +1,7 @@
 /** A cluster of three brokers with a space of three replicas, its daemons, and sessions that know all three servers. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 import { type TestCluster, startCluster } from "./broker-cluster.ts";
 import { cli } from "./cli.ts";
 import { spawnDaemon } from "./daemon-process.ts";

@@ -2,9 +2,9 @@
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { agentsOf } from "../../shared/client/agents/agents.ts";
-import type { Session } from "../../shared/client/index.ts";
-import { runsOf } from "../../shared/client/runs/index.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { runsOf } from "../../shared/workflows/client/index.ts";
 import type { Compose } from "./compose.ts";
 import type { ExampleSetup } from "./serving/example.ts";
 

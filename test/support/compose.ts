@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { DockerComposeEnvironment, Wait, getContainerRuntimeClient } from "testcontainers";
-import { DAEMONS, DAEMON_NAMES } from "../../shared/trust/daemons.ts";
+import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { type Item, type Running, cli, startCli } from "./cli.ts";
 import { freePort } from "./nats-server.ts";
 import { recordState, printed } from "./printed.ts";

@@ -3,7 +3,7 @@
  *
  * `run` must create a new `Writer` with the given crash point, as a restarted process would.
  */
-import { type WriteCrashPoint, SimulatedCrash } from "../../shared/broker/storage/write.ts";
+import { type WriteCrashPoint, SimulatedCrash } from "../../shared/core/broker/storage/write.ts";
 
 export type CrashRunResult<T> = {
   readonly result: T;

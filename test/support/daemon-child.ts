@@ -1,9 +1,9 @@
 /** A daemon for lifecycle tests. Its argument selects the behaviour. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { defineConfig, setting } from "../../shared/daemon/config.ts";
-import { type Context, type Running, runDaemon } from "../../shared/daemon/lifecycle.ts";
-import { COMMON_SETTINGS, type CommonValues, line } from "../../shared/daemon/settings.ts";
-import { CotalError } from "../../shared/protocol/base/errors.ts";
+import { defineConfig, setting } from "../../shared/daemon/process/config.ts";
+import { type Context, type Running, runDaemon } from "../../shared/daemon/process/lifecycle.ts";
+import { COMMON_SETTINGS, type CommonValues, line } from "../../shared/daemon/process/settings.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
 
 const config = defineConfig("COTAL_CHILD_", {
   ...COMMON_SETTINGS,

@@ -1,8 +1,8 @@
 /** The auth service's sessions and handles on an in-memory ledger, with three actors and a manager. */
 import type { DelegationDeps } from "../../services/auth/delegation/dependencies.ts";
 import { createAuthority } from "../../services/auth/plane/authority.ts";
-import type { LedgerBucket, LedgerStore } from "../../shared/ledger/store.ts";
-import type { Caller } from "../../shared/protocol/endpoint/rails.ts";
+import type { LedgerBucket, LedgerStore } from "../../shared/identity/server/store.ts";
+import type { Caller } from "../../shared/endpoints/contract/wire/rails.ts";
 import { ECHO } from "./handle-grants.ts";
 import { memoryLedger } from "./memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryPlaneDeps } from "./plane-dependencies.ts";

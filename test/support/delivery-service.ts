@@ -1,14 +1,14 @@
 /** A test space's delivery service process, and daemon callers minted from the keys in the state directory. */
 import { randomBytes } from "node:crypto";
-import { type Call, createCaller } from "../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../shared/client/session/denials.ts";
-import type { Principal } from "../../shared/protocol/base/principals.ts";
+import { type Call, createCaller } from "../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
+import type { Principal } from "../../shared/core/contract/principals.ts";
 import {
   CONNECTION_CHECK_DEADLINE_MS,
   type PrincipalVerdict,
   PrincipalsAnswer,
-} from "../../shared/protocol/api/delivery-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+} from "../../shared/messaging/contract/delivery-shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type DeliveryService, spawnDelivery } from "./delivery-process.ts";
 import { daemonCredential, freshHolder } from "./holders.ts";
 import type { TestSpace } from "./space.ts";

@@ -1,5 +1,12 @@
 /** An endpoint with one kind of record and two events. */
-import { type Host, defineCluster, defineRecord, handlersOf, hostEndpoint, z } from "../../shared/endpoint/index.ts";
+import {
+  type Host,
+  defineCluster,
+  defineRecord,
+  handlersOf,
+  hostEndpoint,
+  z,
+} from "../../shared/sdk/endpoint/index.ts";
 
 export const DEPLOY = "com.example.deploy";
 export const release = defineRecord({ name: "release", spec: z.object({ image: z.string() }), status: z.string() });

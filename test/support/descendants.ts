@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 import { readOptional } from "../../services/manager/runner/files.ts";
-import { type ProcessIdentity, identify, signalProcess } from "../../shared/daemon/process-identity.ts";
+import { type ProcessIdentity, identify, signalProcess } from "../../shared/daemon/process/process-identity.ts";
 import { until } from "./until.ts";
 
 const WAYS = [

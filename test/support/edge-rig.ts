@@ -2,7 +2,7 @@
  * A space's real authority, exchange and keys on an in-memory ledger. Tests can inspect writes, inject ledger faults
  * and move the clock.
  */
-import { createKeyedTaskQueue } from "../../shared/ledger/keyed-queue.ts";
+import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
 import { randomBytes } from "node:crypto";
 import {
   type ConnectLimits,
@@ -18,16 +18,16 @@ import { createAuthority } from "../../services/auth/plane/authority.ts";
 import { type Chat, createChat } from "../../services/auth/plane/chat/chat.ts";
 import { LIVE } from "../../services/auth/plane/liveness.ts";
 import type { EnrolPolicy, PlaneDeps } from "../../services/auth/plane/dependencies.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { resolveCapabilities } from "../../shared/ledger/capabilities.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { type Principal, generateNonce } from "../../shared/protocol/base/principals.ts";
-import { Face } from "../../shared/protocol/endpoint/views.ts";
-import { bearerAudience, bearerIssuer } from "../../shared/trust/auth-folder.ts";
-import { type BearerSigner, bearerSigner, newBearerJwk } from "../../shared/trust/bearer.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
-import { ownerToken } from "../../shared/trust/owner.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { type Principal, generateNonce } from "../../shared/core/contract/principals.ts";
+import { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import { bearerAudience, bearerIssuer } from "../../shared/identity/keys/auth-folder.ts";
+import { type BearerSigner, bearerSigner, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { ownerToken } from "../../shared/identity/keys/owner.ts";
 import { memoryHolderPage } from "./chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
 import { EXECUTOR } from "./plane-dependencies.ts";

@@ -2,22 +2,26 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { watchDenials } from "../../shared/client/session/denials.ts";
-import { type EndpointClient, createEndpointClient } from "../../shared/client/rpc/endpoint-client.ts";
-import { type RequestTransport, type TransportOptions, createTransport } from "../../shared/client/rpc/transport.ts";
-import type { RetryClock } from "../../shared/client/rpc/retry.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
+import { type EndpointClient, createEndpointClient } from "../../shared/endpoints/client/endpoint-client.ts";
+import {
+  type RequestTransport,
+  type TransportOptions,
+  createTransport,
+} from "../../shared/endpoints/client/transport.ts";
+import type { RetryClock } from "../../shared/endpoints/client/retry.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import {
   OPEN_OWNER,
   type Principal,
   generateLifecycleUid,
   generateNonce,
   principal,
-} from "../../shared/protocol/base/principals.ts";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../shared/protocol/contract/validators.ts";
+} from "../../shared/core/contract/principals.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 
 export const SPACE = "caller";
 export const ENDPOINT = "com.acme.clerk";

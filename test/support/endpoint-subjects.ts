@@ -1,6 +1,6 @@
 /** Random requests of every form, and an independent regular expression for §13.2 to check the parser against. */
 import fc from "fast-check";
-import type { AuthzMode, CallAddress, Caller, TargetBlock } from "../../shared/protocol/endpoint/grammar.ts";
+import type { AuthzMode, CallAddress, Caller, TargetBlock } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { lifecycleUids, principals } from "./arbitraries.ts";
 
 export const MODES: readonly AuthzMode[] = ["self", "owner", "any", "child", "ledger", "handle", "exact"];

@@ -2,9 +2,9 @@
  * A real credential and its permission rows for every implemented profile. Daemons and views belong to the space `lab`,
  * and provisioner-minted clients to `main`.
  */
-import { type BuiltProfile, PROFILES, type ScopeOf, profileRows } from "../../shared/grants/matrix.ts";
-import type { Account, Row } from "../../shared/grants/row.ts";
-import type { Credential } from "../../shared/trust/creds.ts";
+import { type BuiltProfile, PROFILES, type ScopeOf, profileRows } from "../../shared/profiles/matrix.ts";
+import type { Account, Row } from "../../shared/core/contract/permission-row.ts";
+import type { Credential } from "../../shared/identity/keys/creds.ts";
 import type { Person } from "../broker/expected/kit.ts";
 import { ECHO } from "./heads.ts";
 import { daemonCredential, freshHolder, personOf } from "./holders.ts";

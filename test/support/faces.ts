@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { readFileSync } from "node:fs";
 import { randomBytes } from "node:crypto";
 import { DEFAULT_MAX_EXCHANGES } from "../../services/auth/edge/exchange.ts";
-import type { TlsEvent } from "../../shared/service/http/tls.ts";
+import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
 import { DEFAULT_PROBES } from "../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "../../services/auth/edge/selection-windows.ts";
 import { type FaceSettings, openFaces } from "../../services/auth/open-faces.ts";
 import type { PublicFace } from "../../services/auth/public-faces.ts";
-import { LocalExchangeFile } from "../../shared/protocol/api/exchange-shapes.ts";
-import type { Face } from "../../shared/protocol/endpoint/views.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
+import type { Face } from "../../shared/endpoints/contract/wire/views.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { type EdgeRig, edgeRig } from "./edge-rig.ts";
 
 export type TestFaces = {

@@ -8,9 +8,9 @@ import { connect } from "@nats-io/transport-node";
 import { createWakeSignal } from "../../services/delivery/fanout/wake-signal.ts";
 import { createRequests } from "../../services/delivery/fanout/requests.ts";
 import { writeGroup } from "../../services/delivery/fanout/writer.ts";
-import { enablePooledWrites } from "../../shared/broker/connection/pooled-writes.ts";
-import { type Writer, createWriter } from "../../shared/broker/storage/write.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import { enablePooledWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
+import { type Writer, createWriter } from "../../shared/core/broker/storage/write.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 
 const [server = "", step = "0", when = "before"] = process.argv.slice(2);
 const nc = await connect({ servers: server });

@@ -1,6 +1,6 @@
 /** Deterministic keys, for tests that compare output by hash. */
 import { createHash } from "node:crypto";
-import { type KeyKind, type SigningKey, keyFromSeed } from "../../shared/trust/keys.ts";
+import { type KeyKind, type SigningKey, keyFromSeed } from "../../shared/core/keys/keys.ts";
 
 /** The prefix byte of each kind of public key. */
 const ROLE: Readonly<Record<KeyKind, number>> = { operator: 112, account: 0, user: 160 };

@@ -1,13 +1,13 @@
 /** Floods each rail that an agent may use, at full speed and without reading replies. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { servedBy } from "./space.ts";
-import { generateNonce } from "../../shared/protocol/base/principals.ts";
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import { endpointSubjects } from "../../shared/protocol/endpoint/grammar.ts";
-import type { Credential } from "../../shared/trust/creds.ts";
-import { pooledRandom } from "../../shared/client/random.ts";
+import { generateNonce } from "../../shared/core/contract/principals.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
+import type { Credential } from "../../shared/identity/keys/creds.ts";
+import { pooledRandom } from "../../shared/core/random.ts";
 
 const CHUNK = 500;
 

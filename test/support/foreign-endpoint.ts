@@ -4,9 +4,9 @@
  */
 import { randomBytes } from "node:crypto";
 import { type Msg, type NatsConnection, headers } from "@nats-io/transport-node";
-import { generateLifecycleUid } from "../../shared/protocol/base/principals.ts";
-import type { Contract } from "../../shared/protocol/contract/contract.ts";
-import { describeFor } from "../../shared/protocol/contract/descriptor.ts";
+import { generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import type { Contract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { describeFor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import {
   DESCRIBE,
   type EndpointRequestSubject,
@@ -14,10 +14,10 @@ import {
   deriveReply,
   endpointToken,
   parseRequestSubject,
-} from "../../shared/protocol/endpoint/grammar.ts";
-import { type RequestFrame, readRequest } from "../../shared/protocol/endpoint/read-envelope.ts";
-import type { ListedEndpoint } from "../../shared/protocol/api/reads-shapes.ts";
-import { ROOT } from "../../shared/protocol/base/subjects.ts";
+} from "../../shared/endpoints/contract/wire/grammar.ts";
+import { type RequestFrame, readRequest } from "../../shared/endpoints/contract/wire/read-envelope.ts";
+import type { ListedEndpoint } from "../../shared/messaging/contract/reads-shapes.ts";
+import { ROOT } from "../../shared/core/contract/subjects.ts";
 
 export type Received = {
   readonly subject: EndpointRequestSubject;

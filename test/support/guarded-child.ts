@@ -1,7 +1,7 @@
 /** Hosts a guarded action in a process that a test can kill. The handler appends each goal that it runs to a file. */
 import { once } from "node:events";
 import { appendFileSync } from "node:fs";
-import { defineAction, guardedBy, hostEndpoint, z } from "../../shared/endpoint/index.ts";
+import { defineAction, guardedBy, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
 
 export type GuardedSetup = Readonly<Record<"url" | "text" | "endpoint" | "guard" | "log", string>>;
 

@@ -1,6 +1,6 @@
 /** Random grants over a few commands, targets and instances, so that two of them often overlap. */
 import fc from "fast-check";
-import type { HandleCommand, HandleGrant } from "../../shared/protocol/signed/handles.ts";
+import type { HandleCommand, HandleGrant } from "../../shared/delegation/contract/handles.ts";
 
 export const ECHO = "com.example.echo";
 export const OTHER_OWNER = `u_${"z".repeat(26)}`;

@@ -1,8 +1,8 @@
 /** Governance heads for capability tests. */
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
-import { type GovernRow, type GovernedCommand, nextGovernanceHead } from "../../shared/protocol/ledger/service-rows.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
+import { type GovernRow, type GovernedCommand, nextGovernanceHead } from "../../shared/endpoints/rows/instances.ts";
 import { put } from "./raw-jetstream.ts";
 import type { TestSpace } from "./space.ts";
 

@@ -4,7 +4,7 @@
  */
 import { once } from "node:events";
 import { z } from "zod";
-import { defineCluster, handlersOf, hostEndpoint } from "../../shared/endpoint/index.ts";
+import { defineCluster, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 
 type Setup = { readonly url: string; readonly credential: string; readonly endpoint: string };
 

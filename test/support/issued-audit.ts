@@ -15,17 +15,17 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { encodeUser } from "@nats-io/jwt";
 import { ISSUED, ROWS, lineOf } from "../../scripts/test/issued.ts";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { createScanner } from "../../shared/broker/consumers/scanner.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { generateLifecycleUid, generateNonce } from "../../shared/protocol/base/principals.ts";
-import { AuthFile } from "../../shared/trust/auth-folder.ts";
-import { MAX_BEARER_SECONDS } from "../../shared/trust/bearer.ts";
-import { readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { createScanner } from "../../shared/core/broker/consumers/scanner.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/principals.ts";
+import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
+import { MAX_BEARER_SECONDS } from "../../shared/identity/keys/bearer.ts";
+import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
 import { connectStoreObserver } from "./store-observer.ts";
-import { runActor, runGrantKey } from "../../shared/protocol/ledger/run-rows.ts";
+import { runActor, runGrantKey } from "../../shared/identity/rows/runs.ts";
 
 export type IssuedAudit = {
   /** Records a bearer token issued by the exchange. */

@@ -1,8 +1,8 @@
 /** Fixtures for issuance tests: references, ceilings, handles and keys. */
-import type { IssueRequest } from "../../shared/ledger/issuance/issuance.ts";
-import type { IssuedPermissions } from "../../shared/protocol/ledger/issued-rows.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import type { HandleSource, IssuedRef, LifecycleSource, Source } from "../../shared/protocol/ledger/source-rows.ts";
+import type { IssueRequest } from "../../shared/identity/server/issuance/issuance.ts";
+import type { IssuedPermissions } from "../../shared/identity/rows/issuances.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import type { HandleSource, IssuedRef, LifecycleSource, Source } from "../../shared/identity/rows/sources.ts";
 
 type Holder = { readonly owner: string; readonly actor: string; readonly uid: string };
 

@@ -1,5 +1,5 @@
 /** An endpoint with actions whose behaviour each test supplies, and helpers to submit to it without the SDK. */
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 import {
   type ActionContext,
   DEFAULT_CEILING,
@@ -10,12 +10,12 @@ import {
   handlersOf,
   hostEndpoint,
   z,
-} from "../../shared/endpoint/index.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import type { TargetBlock } from "../../shared/protocol/endpoint/modes.ts";
-import { planeSubject } from "../../shared/protocol/endpoint/planes.ts";
-import { type SubmissionRef, submitterOf } from "../../shared/protocol/journal/subjects.ts";
+} from "../../shared/sdk/endpoint/index.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import type { TargetBlock } from "../../shared/endpoints/contract/wire/modes.ts";
+import { planeSubject } from "../../shared/endpoints/contract/wire/planes.ts";
+import { type SubmissionRef, submitterOf } from "../../shared/actions/contract/subjects.ts";
 import type { Minted, TestSpace } from "./space.ts";
 
 const shapes = { input: z.strictObject({ text: z.string() }), output: z.strictObject({ text: z.string() }) };

@@ -1,20 +1,20 @@
 /** Crashes the canonicalizer and goal writer around each of their writes, and checks the stored facts after recovery. */
 import { expect } from "vitest";
-import { waitAtMost } from "../../shared/async/wait.ts";
-import { directPage, leaderLast } from "../../shared/broker/storage/reads.ts";
-import { readJson } from "../../shared/broker/storage/json-rows.ts";
-import type { WriteCrashPoint } from "../../shared/broker/storage/write.ts";
-import type { CotalError } from "../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { waitAtMost } from "../../shared/core/async/wait.ts";
+import { directPage, leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import { readJson } from "../../shared/core/broker/storage/json-rows.ts";
+import type { WriteCrashPoint } from "../../shared/core/broker/storage/write.ts";
+import type { CotalError } from "../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
 import {
   bindSubject,
   decisionSubject,
   effectSubject,
   factSubject,
   resultSubject,
-} from "../../shared/protocol/journal/subjects.ts";
-import { obligationKey } from "../../shared/protocol/ledger/obligation-rows.ts";
-import { recordKey } from "../../shared/protocol/ledger/record-kinds.ts";
+} from "../../shared/actions/contract/subjects.ts";
+import { obligationKey } from "../../shared/identity/rows/obligations.ts";
+import { recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { aborted, jobsEndpoint, rawSubmission, refOf } from "./jobs-endpoint.ts";
 import { expectSettled, runJournal } from "./journal-rig.ts";
 import type { TestSpace } from "./space.ts";

@@ -1,13 +1,13 @@
 /** Runs the provisioner's canonicalizer and goal writer on their own, with their real permissions. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { createJournal } from "../../services/provisioner/journal/context.ts";
-import { startJournal } from "../../services/provisioner/journal/journal.ts";
-import { openConnection } from "../../shared/broker/connection/connect.ts";
-import { consumersOf } from "../../shared/broker/consumers/list.ts";
-import { type WriteCrashPoint, createWriter } from "../../shared/broker/storage/write.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { endpointOfDurable } from "../../shared/protocol/journal/subjects.ts";
+import { createJournal } from "../../services/provisioner/actions/context.ts";
+import { startJournal } from "../../services/provisioner/actions/journal.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
+import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { endpointOfDurable } from "../../shared/actions/contract/subjects.ts";
 import { daemonCredential, freshHolder } from "./holders.ts";
 import { NO_JOURNAL_HOOKS, collect } from "./jobs-endpoint.ts";
 import type { TestSpace } from "./space.ts";

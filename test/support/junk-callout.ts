@@ -1,12 +1,12 @@
 /** Injects malformed callout requests through `broker-proxy.ts`. */
 import { randomBytes } from "node:crypto";
 import { createServer } from "@nats-io/nkeys";
-import { sys } from "../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../shared/protocol/base/headers.ts";
-import { MAX_REQUEST_BYTES } from "../../shared/trust/callout.ts";
-import { keyFromSeed, newKey } from "../../shared/trust/keys.ts";
-import { signedJwt } from "../../shared/trust/nats-jwt.ts";
-import { newCurveKey } from "../../shared/trust/xkey.ts";
+import { sys } from "../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../shared/core/contract/headers.ts";
+import { MAX_REQUEST_BYTES } from "../../shared/identity/keys/callout.ts";
+import { keyFromSeed, newKey } from "../../shared/core/keys/keys.ts";
+import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";
+import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 import type { AuthKeys } from "../../services/auth/keys.ts";
 import { startBrokerProxy } from "./broker-proxy.ts";
 import { nowSeconds } from "./callout-responder.ts";

@@ -5,9 +5,9 @@
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createWriter } from "../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
-import type { LedgerBucket, LedgerStore } from "../../shared/ledger/store.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import type { LedgerBucket, LedgerStore } from "../../shared/identity/server/store.ts";
 import { type AuthService, startAuthService } from "./auth-service.ts";
 import { eventually } from "./cli.ts";
 import { type TestSpace, startSpace } from "./space.ts";

@@ -2,17 +2,17 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { expect } from "vitest";
 import type { z } from "zod";
-import { rowPage } from "../../shared/broker/storage/reads.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
-import { ActorRow, EvidenceRow, PlaneRow } from "../../shared/protocol/ledger/actor-rows.ts";
-import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../shared/protocol/ledger/chat-rows.ts";
+import { rowPage } from "../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { ActorRow, EvidenceRow, PlaneRow } from "../../shared/identity/rows/actors.ts";
+import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../shared/identity/rows/chat-sessions.ts";
 import {
   EndpointCredentialRow,
   EndpointGateRow,
   ServiceNameRow,
   ServingStage,
-} from "../../shared/protocol/ledger/endpoint-rows.ts";
-import { ActivationStage, CredentialRow, GateRow, TakeoverStage } from "../../shared/protocol/ledger/rows.ts";
+} from "../../shared/identity/rows/endpoints.ts";
+import { ActivationStage, CredentialRow, GateRow, TakeoverStage } from "../../shared/identity/rows/ledger.ts";
 
 const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   gate: [GateRow],

@@ -4,7 +4,7 @@
  */
 import { appendFileSync, existsSync, openSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Session, connect } from "../../shared/client/index.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
 
 export type LoadPlan = {
   readonly servers: readonly string[];

@@ -2,8 +2,8 @@
  * Locks the given file, reports after a garbage collection, and holds the lock until killed. Run with `--expose-gc`.
  */
 import { setImmediate as soon } from "node:timers/promises";
-import { withFileLock } from "../../shared/trust/file-lock.ts";
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
+import { withFileLock } from "../../shared/core/keys/file-lock.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 
 const [path = ""] = process.argv.slice(2);
 const held = (): CotalError => new CotalError(ErrorCode.Unavailable, "held");

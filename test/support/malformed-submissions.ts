@@ -1,10 +1,10 @@
 /** Sends malformed submissions among valid ones, and checks that each is quarantined with its reason. */
 import { expect } from "vitest";
-import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
-import { readFact } from "../../shared/broker/journal/facts.ts";
-import { digestOf } from "../../shared/protocol/base/canonical.ts";
-import { QuarantineFact } from "../../shared/protocol/journal/facts.ts";
-import { factSubject } from "../../shared/protocol/journal/subjects.ts";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
+import { readFact } from "../../shared/actions/server/facts.ts";
+import { digestOf } from "../../shared/core/contract/canonical.ts";
+import { QuarantineFact } from "../../shared/actions/contract/facts.ts";
+import { factSubject } from "../../shared/actions/contract/subjects.ts";
 import { echo, jobsEndpoint, rawSubmission, refOf } from "./jobs-endpoint.ts";
 import { expectSettled } from "./journal-rig.ts";
 import type { TestSpace } from "./space.ts";

@@ -2,9 +2,9 @@
 import { readdirSync } from "node:fs";
 import { expect } from "vitest";
 import { planePaths } from "../../launcher/state-folder.ts";
-import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
-import { consumerNames } from "../../shared/broker/consumers/list.ts";
-import { spaceNames } from "../../shared/protocol/base/names.ts";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
+import { consumerNames } from "../../shared/core/broker/consumers/list.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
 import { processesUsing } from "./cli.ts";
 import { type ManagedSpace, collect, sigkill, untilAgent } from "./managed-space.ts";
 import { connectStoreObserver } from "./store-observer.ts";

@@ -7,7 +7,7 @@
  */
 import { readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { CotalError, connect } from "../../shared/client/index.ts";
+import { CotalError, connect } from "../../shared/sdk/index.ts";
 
 const [server = "", file = "", names = "", ackWaitMs = "0", die = "never"] = process.argv.slice(2);
 const [when, at] = die.split(":");

@@ -1,7 +1,7 @@
 /** Checks what members received against CHAT posts, DLV copies, membership rows and observed acks (§4, §7, §8). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { AckBody } from "../../shared/protocol/base/broker-subjects.ts";
-import { dlvDurable } from "../../shared/protocol/base/names.ts";
+import { AckBody } from "../../shared/core/contract/broker-subjects.ts";
+import { dlvDurable } from "../../shared/core/contract/names.ts";
 import type { ShownMessage } from "./member-process.ts";
 import { dump } from "./raw-jetstream.ts";
 import type { Minted } from "./space.ts";

@@ -1,9 +1,9 @@
 /** Sets a test space's member group count before any writer starts. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { leaderLast } from "../../shared/broker/storage/reads.ts";
-import { kvKey } from "../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../shared/protocol/base/names.ts";
-import { SPACE_KEY } from "../../shared/protocol/chat/channel-config.ts";
+import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
+import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export async function inGroups(store: NatsConnection, groups: number): Promise<void> {

@@ -15,7 +15,7 @@ import { sessionsOf } from "./sessions.ts";
 import { type TestSpace, startSpace } from "./space.ts";
 import { backstopOf, markerOf, rowsOf } from "./stored-copies.ts";
 import { until } from "./until.ts";
-import { dlvDurable } from "../../shared/protocol/base/names.ts";
+import { dlvDurable } from "../../shared/core/contract/names.ts";
 
 export type Kills = Readonly<Record<Death | "daemon" | "broker", number>>;
 

@@ -2,8 +2,8 @@
  * An in-memory ledger with the broker's semantics: one revision counter, create, compare-and-set and leader reads. It
  * can simulate a crash before or after the nth write.
  */
-import { CotalError, ErrorCode } from "../../shared/protocol/base/errors.ts";
-import type { FoundRow, LedgerStore, RawRow, ReadBucket } from "../../shared/ledger/store.ts";
+import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
+import type { FoundRow, LedgerStore, RawRow, ReadBucket } from "../../shared/identity/server/store.ts";
 
 /** A simulated crash. It is not a Cotal error, so no code handles it. */
 export class SimulatedCrash extends Error {

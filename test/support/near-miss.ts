@@ -3,7 +3,7 @@
  * checks and so reach deeper code.
  */
 import fc from "fast-check";
-import { CotalError } from "../../shared/protocol/base/errors.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
 
 /** Values of the wrong type, and of the right type in the wrong shape. All of them come out of `JSON.parse`. */
 const HOSTILE: readonly unknown[] = [

@@ -1,7 +1,7 @@
 /** Runs a test space's authority plane in the test process, without an edge. */
 import { scopeOptions } from "./scope.ts";
-import type { ServedSpace } from "../../shared/service/spaces.ts";
-import { openScope } from "../../shared/service/scope.ts";
+import type { ServedSpace } from "../../shared/daemon/spaces.ts";
+import { openScope } from "../../shared/daemon/scope.ts";
 import { type AuthSpace, type OpenSpaceOptions, openSpace } from "../../services/auth/open-space.ts";
 import { eventually } from "./cli.ts";
 import { EVERYTHING } from "./plane-dependencies.ts";

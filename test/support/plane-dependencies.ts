@@ -1,7 +1,7 @@
 /** Authority plane dependencies with an in-memory ledger, a fixed clock and seeded randomness. */
 import { createHash } from "node:crypto";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { createKeyedTaskQueue } from "../../shared/ledger/keyed-queue.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
 import { GONE, LIVE, type Liveness } from "../../services/auth/plane/liveness.ts";
 import type { PlaneDeps } from "../../services/auth/plane/dependencies.ts";
 import type { ActorPermissions } from "../../services/auth/plane/envelope.ts";

@@ -1,6 +1,6 @@
 /** Observes a cluster's authority plane through its logs and claim row. */
 import { expect } from "vitest";
-import { PlaneRow, actorKey } from "../../shared/protocol/ledger/actor-rows.ts";
+import { PlaneRow, actorKey } from "../../shared/identity/rows/actors.ts";
 import type { AuthService } from "./auth-service.ts";
 import { eventually } from "./cli.ts";
 import type { UserCluster } from "./user-cluster.ts";

@@ -1,9 +1,9 @@
 /** A virtual endpoint with the pools that a test declares, and actors that submit to it and work on it. */
-import { connect } from "../../shared/client/index.ts";
-import { readPools } from "../../shared/client/goals/pools.ts";
-import { defineCluster, definePool, registerVirtualEndpoint, z } from "../../shared/endpoint/index.ts";
-import type { CommandDeclaration } from "../../shared/protocol/contract/declare.ts";
-import type { PoolSettings } from "../../shared/protocol/contract/documents.ts";
+import { connect } from "../../shared/sdk/index.ts";
+import { readPools } from "../../shared/pools/client.ts";
+import { defineCluster, definePool, registerVirtualEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import type { CommandDeclaration } from "../../shared/endpoints/contract/schema/declare.ts";
+import type { PoolSettings } from "../../shared/endpoints/contract/schema/documents.ts";
 import type { Minted, TestSpace } from "./space.ts";
 
 export const POOL_ENDPOINT = "com.example.pools";

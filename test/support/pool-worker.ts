@@ -1,7 +1,7 @@
 /** A worker process for the pool `jobs`. Each result names the lease that produced it. Exits with its parent. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type SessionOptions, connect } from "../../shared/client/index.ts";
-import { definePool, startWorker, z } from "../../shared/endpoint/index.ts";
+import { type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import { definePool, startWorker, z } from "../../shared/sdk/endpoint/index.ts";
 
 const pool = definePool({ name: "jobs", input: z.string(), output: z.string() });
 

@@ -1,10 +1,10 @@
 /** Connects once to check whether the broker accepts a credential. */
 import { randomBytes } from "node:crypto";
-import { openConnection } from "../../shared/broker/connection/connect.ts";
-import type { ExchangedBearer } from "../../shared/client/auth/exchange.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { connId, generateNonce } from "../../shared/protocol/base/principals.ts";
-import { readCredsFile } from "../../shared/trust/creds.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import type { ExchangedBearer } from "../../shared/identity/client/exchange.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { connId, generateNonce } from "../../shared/core/contract/principals.ts";
+import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 
 const reconnect = { kind: "single", attempts: 1 } as const;
 

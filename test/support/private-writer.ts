@@ -1,5 +1,5 @@
 /** Writes one private file over and over, until it is killed. */
-import { writePrivate } from "../../shared/trust/folder.ts";
+import { writePrivate } from "../../shared/identity/keys/folder.ts";
 
 const [path] = process.argv.slice(2);
 if (path === undefined) throw new Error("name the file to write");

@@ -1,5 +1,5 @@
 /** Helpers for asserting that a call fails with a `CotalError`. */
-import { CotalError } from "../../shared/protocol/base/errors.ts";
+import { CotalError } from "../../shared/core/contract/errors.ts";
 
 /** Returns the `CotalError` that the call must throw. */
 export function refusal(call: () => unknown): CotalError {

@@ -1,11 +1,11 @@
 /** Generates regular expressions, and checks that each is refused or gives the same results as in Node. */
 import { deepStrictEqual } from "node:assert";
-import { resolvePins } from "../../shared/language/index.ts";
-import { getMethod } from "../../shared/language/library/members.ts";
-import { createRegExp, regExpProblem } from "../../shared/language/library/regexps.ts";
-import { Meter } from "../../shared/language/runtime/meter.ts";
-import { type Context, type Fn, type Value, elementsOf } from "../../shared/language/runtime/values.ts";
-import { START } from "../../shared/language/syntax/tree.ts";
+import { resolvePins } from "../../shared/workflows/language/index.ts";
+import { getMethod } from "../../shared/workflows/language/library/members.ts";
+import { createRegExp, regExpProblem } from "../../shared/workflows/language/library/regexps.ts";
+import { Meter } from "../../shared/workflows/language/runtime/meter.ts";
+import { type Context, type Fn, type Value, elementsOf } from "../../shared/workflows/language/runtime/values.ts";
+import { START } from "../../shared/workflows/language/syntax/tree.ts";
 import { type SeededRandom, seeded } from "./seeded.ts";
 
 const words = (text: string): string[] => text.split(" ");

@@ -3,7 +3,7 @@
  * compares them with the stream.
  */
 import { expect } from "vitest";
-import type { Lifecycle } from "../../shared/protocol/ledger/member-rows.ts";
+import type { Lifecycle } from "../../shared/messaging/rows.ts";
 import { type FanoutRig, type Running, joining } from "./fanout-rig.ts";
 import { copiesOf, markerOf, rowsOf } from "./stored-copies.ts";
 

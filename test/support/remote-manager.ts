@@ -2,10 +2,10 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { agentsOf } from "../../shared/client/agents/index.ts";
-import type { Session } from "../../shared/client/index.ts";
-import { runsOf } from "../../shared/client/runs/index.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
+import { agentsOf } from "../../shared/agents/client/index.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { runsOf } from "../../shared/workflows/client/index.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
 import { type ManagedSpace, personaText, untilAgent } from "./managed-space.ts";
 
 /** A running manager named `laptop`, and a session of its owner on another machine. */

@@ -9,7 +9,7 @@ import type { Launch } from "../../services/manager/runner/control/protocol.ts";
 import { socketPath } from "../../services/manager/runner/files.ts";
 import { type CallTool, openPeer, toolCaller } from "../../services/manager/runner/scripted/json-rpc.ts";
 import { readTranscript } from "../../services/manager/runner/transcript.ts";
-import type { Persona } from "../../shared/agents/persona.ts";
+import type { Persona } from "../../shared/agents/files/persona.ts";
 import { BUILD_DIRECTORY, programFile } from "./programs.ts";
 import type { TestSpace } from "./space.ts";
 

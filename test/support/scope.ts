@@ -1,10 +1,10 @@
 /** Options for opening a service's space inside the test process. */
-import { ownUsers } from "../../shared/broker/connection/self-minted-credential.ts";
-import { createLog } from "../../shared/daemon/log.ts";
-import { DEFAULT_FLOOD_LIMITS } from "../../shared/service/config.ts";
-import type { ScopeOptions } from "../../shared/service/scope.ts";
-import type { DaemonName } from "../../shared/trust/daemons.ts";
-import { trustPaths } from "../../shared/trust/folder.ts";
+import { ownUsers } from "../../shared/profiles/self-minted-credential.ts";
+import { createLog } from "../../shared/daemon/process/log.ts";
+import { DEFAULT_FLOOD_LIMITS } from "../../shared/daemon/config.ts";
+import type { ScopeOptions } from "../../shared/daemon/scope.ts";
+import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
 
 export function scopeOptions(
   daemon: DaemonName,

@@ -5,10 +5,10 @@
 import { writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../shared/protocol/contract/validators.ts";
-import { handlersOf, serveEndpoint } from "../../shared/serve/serve.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
+import { handlersOf, serveEndpoint } from "../../shared/endpoints/server/serve.ts";
 
 export const STEP = defineCluster({
   urn: "com.acme.step.v1",

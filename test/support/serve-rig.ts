@@ -5,34 +5,34 @@
 import { randomBytes } from "node:crypto";
 import { type NatsConnection, headers } from "@nats-io/transport-node";
 import { z } from "zod";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, Outcome } from "../../shared/protocol/base/errors.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import {
   OPEN_OWNER,
   dotForm,
   generateLifecycleUid,
   generateNonce,
   principal,
-} from "../../shared/protocol/base/principals.ts";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../shared/protocol/contract/validators.ts";
-import { EndpointReply } from "../../shared/protocol/endpoint/envelope.ts";
+} from "../../shared/core/contract/principals.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
+import { EndpointReply } from "../../shared/endpoints/contract/wire/envelope.ts";
 import {
   type CallAddress,
   type Caller,
   type EndpointReplySubject,
   endpointSubjects,
   parseReplySubject,
-} from "../../shared/protocol/endpoint/grammar.ts";
+} from "../../shared/endpoints/contract/wire/grammar.ts";
 import {
   type ServeOptions,
   type ServedEndpoint,
   type ServedEvent,
   handlersOf,
   serveEndpoint,
-} from "../../shared/serve/serve.ts";
+} from "../../shared/endpoints/server/serve.ts";
 
 export const SPACE = "serve";
 export const ENDPOINT = "com.acme.desk";

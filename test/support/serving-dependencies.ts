@@ -1,9 +1,13 @@
 /** Fixtures for endpoint registration on an in-memory ledger. */
-import type { PendingRegistration, ServingLedger, ServingLedgerDeps } from "../../shared/ledger/serving/types.ts";
-import { servingLedger } from "../../shared/ledger/serving/serving.ts";
-import type { LedgerStore } from "../../shared/ledger/store.ts";
-import { principal } from "../../shared/protocol/base/principals.ts";
-import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../shared/protocol/ledger/endpoint-rows.ts";
+import type {
+  PendingRegistration,
+  ServingLedger,
+  ServingLedgerDeps,
+} from "../../shared/identity/server/instances/types.ts";
+import { servingLedger } from "../../shared/identity/server/instances/serving.ts";
+import type { LedgerStore } from "../../shared/identity/server/store.ts";
+import { principal } from "../../shared/core/contract/principals.ts";
+import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
 import { NOW_MS, OWNER, SYSTEM, seededBytes } from "./plane-dependencies.ts";
 

@@ -1,6 +1,6 @@
 /** Opens SDK sessions for tests, records their events and closes them afterwards. */
-import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/client/index.ts";
-import type { InboxItem } from "../../shared/client/index.ts";
+import { type Session, type SessionEvent, type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import type { InboxItem } from "../../shared/sdk/index.ts";
 import type { MintOptions, TestSpace } from "./space.ts";
 
 export type TestSession = Session & { readonly seenEvents: readonly SessionEvent[] };

@@ -1,9 +1,9 @@
 /** Signs another credential for a minted agent, with a chosen lifetime. */
-import { NO_COMMANDS } from "../../shared/grants/client-profiles.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { formatCreds } from "../../shared/trust/creds.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { formatCreds } from "../../shared/identity/keys/creds.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { accountKeys } from "./holders.ts";
 import type { Minted, TestSpace } from "./space.ts";
 

@@ -1,15 +1,15 @@
 /** Endpoint hosts in a space with sign-in, including one that never stops reconnecting. */
 import { connect as connectNats } from "@nats-io/transport-node";
 import { expect, onTestFinished } from "vitest";
-import { trackAuthenticator } from "../../shared/broker/connection/authenticator.ts";
-import { type SessionOptions, connect } from "../../shared/client/index.ts";
-import { type HostedEndpoint, handlersOf, hostEndpoint } from "../../shared/endpoint/index.ts";
-import { DevToken, ExchangePath } from "../../shared/protocol/api/exchange-shapes.ts";
-import { RegisterAnswer } from "../../shared/protocol/api/provisioner-shapes.ts";
-import { compileContract } from "../../shared/protocol/contract/contract.ts";
-import { createValidators } from "../../shared/protocol/contract/validators.ts";
-import { endpointSubjects } from "../../shared/protocol/endpoint/grammar.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { trackAuthenticator } from "../../shared/core/broker/connection/authenticator.ts";
+import { type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import { type HostedEndpoint, handlersOf, hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
+import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
+import { endpointSubjects } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 import { CLOCK, ENDPOINT } from "./clock-endpoint.ts";
 import { until } from "./until.ts";
 import type { UserCluster } from "./user-cluster.ts";

@@ -1,13 +1,19 @@
 /** A minimal, scriptable token exchange and callout. Tokens, encryption and JWTs are real, but there is no ledger. */
 import { randomBytes } from "node:crypto";
 import { type FastifyInstance, fastify } from "fastify";
-import { NO_COMMANDS } from "../../shared/grants/client-profiles.ts";
-import { Account } from "../../shared/grants/row.ts";
-import { CONN_ID } from "../../shared/protocol/base/grammar.ts";
-import { generateLifecycleUid, principal } from "../../shared/protocol/base/principals.ts";
-import { type BearerClaims, bearerSigner, newBearerJwk, signBearer, verifyBearer } from "../../shared/trust/bearer.ts";
-import { type CalloutRequest, allowResponse, denyResponse } from "../../shared/trust/callout.ts";
-import { mintUser } from "../../shared/trust/jwt.ts";
+import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
+import { Account } from "../../shared/core/contract/permission-row.ts";
+import { CONN_ID } from "../../shared/core/contract/grammar.ts";
+import { generateLifecycleUid, principal } from "../../shared/core/contract/principals.ts";
+import {
+  type BearerClaims,
+  bearerSigner,
+  newBearerJwk,
+  signBearer,
+  verifyBearer,
+} from "../../shared/identity/keys/bearer.ts";
+import { type CalloutRequest, allowResponse, denyResponse } from "../../shared/identity/keys/callout.ts";
+import { mintUser } from "../../shared/profiles/jwt.ts";
 import type { CalloutSpace } from "./callout-broker.ts";
 import { nowSeconds } from "./callout-responder.ts";
 

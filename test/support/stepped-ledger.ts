@@ -1,6 +1,6 @@
 /** A ledger view that records each step and pauses it until the scheduler picks it. */
 import type fc from "fast-check";
-import type { LedgerBucket, LedgerStore } from "../../shared/ledger/store.ts";
+import type { LedgerBucket, LedgerStore } from "../../shared/identity/server/store.ts";
 
 export function stepped(store: LedgerStore, scheduler: fc.Scheduler): LedgerStore {
   const step = async <T>(label: string, run: () => Promise<T>): Promise<T> => {

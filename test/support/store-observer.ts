@@ -2,11 +2,11 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { encodeUser } from "@nats-io/jwt";
-import { type Connection, openConnection } from "../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../shared/protocol/base/broker-subjects.ts";
-import { generateLifecycleUid, generateNonce } from "../../shared/protocol/base/principals.ts";
-import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/trust/folder.ts";
-import { newKey } from "../../shared/trust/keys.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { generateLifecycleUid, generateNonce } from "../../shared/core/contract/principals.ts";
+import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
 
 export async function connectStoreObserver(state: string, url: string, space = "main"): Promise<Connection> {
   const paths = trustPaths(state);

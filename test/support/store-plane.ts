@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { readAuthKeys } from "../../services/auth/keys.ts";
 import { type PlaneSource, createPlaneDeps } from "../../services/auth/plane-dependencies.ts";
 import type { PlaneDeps } from "../../services/auth/plane/dependencies.ts";
-import type { Connection } from "../../shared/broker/connection/connect.ts";
-import { type WriteCrashPoint, createWriter } from "../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../shared/ledger/broker-store.ts";
+import type { Connection } from "../../shared/core/broker/connection/connect.ts";
+import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { EVERYTHING, EXECUTOR } from "./plane-dependencies.ts";
 import type { TestSpace } from "./space.ts";
 

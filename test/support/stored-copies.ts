@@ -1,14 +1,14 @@
 /** Reads a space's DLV copies and membership rows directly from the streams. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { leaderLast, leaderNext, rowPage } from "../../shared/broker/storage/reads.ts";
-import { Header } from "../../shared/protocol/base/headers.ts";
-import { jsApi } from "../../shared/protocol/base/broker-subjects.ts";
-import { dlvDurable, spaceNames } from "../../shared/protocol/base/names.ts";
-import { dotForm } from "../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../shared/protocol/base/subjects.ts";
-import { MarkerRow, MemberRow } from "../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../shared/protocol/ledger/rows.ts";
-import type { Caller } from "../../shared/protocol/endpoint/grammar.ts";
+import { leaderLast, leaderNext, rowPage } from "../../shared/core/broker/storage/reads.ts";
+import { Header } from "../../shared/core/contract/headers.ts";
+import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
+import { dlvDurable, spaceNames } from "../../shared/core/contract/names.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { MarkerRow, MemberRow } from "../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
+import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { LONG_TIMEOUT } from "./request-timeout.ts";
 
 export type StoredCopy = {

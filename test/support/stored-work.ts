@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { approvalsOf } from "../../shared/client/index.ts";
+import { approvalsOf } from "../../shared/sdk/index.ts";
 import { api } from "./raw-jetstream.ts";
 import { until } from "./until.ts";
 import type { WorkflowSpace } from "./workflow-space.ts";

@@ -1,9 +1,9 @@
 /** Sends raw takes (§8.1), including ones that the SDK would never send. */
 import { randomUUID } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { dotForm, type Principal } from "../../shared/protocol/base/principals.ts";
-import { AnycastTakesAnswer } from "../../shared/protocol/api/delivery-shapes.ts";
-import { EndpointName } from "../../shared/protocol/endpoint/grammar.ts";
+import { dotForm, type Principal } from "../../shared/core/contract/principals.ts";
+import { AnycastTakesAnswer } from "../../shared/messaging/contract/delivery-shapes.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { Minted, TestSpace } from "./space.ts";
 
 export type RawHolder = {

@@ -1,11 +1,11 @@
 /** Sets many timers, moves each deadline three times, and kills brokers while they come due. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { expect } from "vitest";
-import { mapConcurrent } from "../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { retryWhileLeaderless } from "../../shared/backup/messages.ts";
-import { entriesAfter } from "../../shared/broker/storage/long-poll.ts";
-import type { Checkpoints, Host } from "../../shared/endpoint/index.ts";
-import { settlementFilter, settlementSubject } from "../../shared/protocol/records/checkpoint-rows.ts";
+import { entriesAfter } from "../../shared/core/broker/storage/long-poll.ts";
+import type { Checkpoints, Host } from "../../shared/sdk/endpoint/index.ts";
+import { settlementFilter, settlementSubject } from "../../shared/checkpoints/rows.ts";
 import { DEPLOY, hostDeploy } from "./deploy-endpoint.ts";
 import type { TestBroker } from "./nats-server.ts";
 import type { TestSpace } from "./space.ts";

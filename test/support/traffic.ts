@@ -3,10 +3,10 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Session } from "../../shared/client/index.ts";
-import { streamState } from "../../shared/broker/streams/ensure.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { storedMessages } from "../../shared/backup/messages.ts";
-import { toCotalError } from "../../shared/protocol/base/errors.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { until } from "./until.ts";
 
 export const CHANNEL = "traffic";

@@ -1,5 +1,5 @@
 /** A clock that a test moves: timers fire in order, and promises settle in between. */
-import type { Clock } from "../../shared/client/auth/bearer-source.ts";
+import type { Clock } from "../../shared/identity/client/bearer-source.ts";
 
 export type VirtualClock = Clock & {
   /** Advances to the given time, in milliseconds from the start. */

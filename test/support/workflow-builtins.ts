@@ -1,16 +1,16 @@
 /** Lists every built-in of JavaScript's library in workflows, and converts values to compare them with Node's. */
 import { compileFunction } from "node:vm";
-import { Branch } from "../../shared/language/engine/branch.ts";
-import { JAVASCRIPT_GLOBALS } from "../../shared/language/engine/globals.ts";
-import { Walk } from "../../shared/language/engine/walk.ts";
-import { compile } from "../../shared/language/index.ts";
-import { Collection } from "../../shared/language/library/collections.ts";
-import { DateValue } from "../../shared/language/library/dates.ts";
-import { IteratorValue } from "../../shared/language/library/iterators.ts";
-import { METHODS, getMember, getMethod, staticNamesOf } from "../../shared/language/library/members.ts";
-import { RegExpValue } from "../../shared/language/library/regexps.ts";
-import { construct, invoke } from "../../shared/language/runtime/operators.ts";
-import { type Context, Fn, elementsOf, errorTypeOf } from "../../shared/language/runtime/values.ts";
+import { Branch } from "../../shared/workflows/language/engine/branch.ts";
+import { JAVASCRIPT_GLOBALS } from "../../shared/workflows/language/engine/globals.ts";
+import { Walk } from "../../shared/workflows/language/engine/walk.ts";
+import { compile } from "../../shared/workflows/language/index.ts";
+import { Collection } from "../../shared/workflows/language/library/collections.ts";
+import { DateValue } from "../../shared/workflows/language/library/dates.ts";
+import { IteratorValue } from "../../shared/workflows/language/library/iterators.ts";
+import { METHODS, getMember, getMethod, staticNamesOf } from "../../shared/workflows/language/library/members.ts";
+import { RegExpValue } from "../../shared/workflows/language/library/regexps.ts";
+import { construct, invoke } from "../../shared/workflows/language/runtime/operators.ts";
+import { type Context, Fn, elementsOf, errorTypeOf } from "../../shared/workflows/language/runtime/values.ts";
 import { TestHost } from "./workflow-engine.ts";
 
 export type Builtin = {

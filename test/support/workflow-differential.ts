@@ -1,10 +1,10 @@
 /** Generates pure programs, and checks that the workflow engine and Node compute the same values for them. */
 import { deepStrictEqual } from "node:assert";
 import { compileFunction } from "node:vm";
-import { compile, resolvePins } from "../../shared/language/index.ts";
-import { Meter } from "../../shared/language/runtime/meter.ts";
-import { Fn } from "../../shared/language/runtime/values.ts";
-import { START } from "../../shared/language/syntax/tree.ts";
+import { compile, resolvePins } from "../../shared/workflows/language/index.ts";
+import { Meter } from "../../shared/workflows/language/runtime/meter.ts";
+import { Fn } from "../../shared/workflows/language/runtime/values.ts";
+import { START } from "../../shared/workflows/language/syntax/tree.ts";
 import { type SeededRandom, seeded } from "./seeded.ts";
 
 const words = (text: string): string[] => text.split(" ");

@@ -13,8 +13,8 @@ import {
   foldJournal,
   parseScript,
   resolvePins,
-} from "../../shared/language/index.ts";
-import { Simulator } from "../../shared/language/simulation/simulator.ts";
+} from "../../shared/workflows/language/index.ts";
+import { Simulator } from "../../shared/workflows/language/simulation/simulator.ts";
 
 export class TestHost extends Simulator {
   readonly performed: EffectRequest[] = [];

@@ -2,9 +2,9 @@
 import type { HostSettings } from "../../services/workflow/context.ts";
 import { openSpace } from "../../services/workflow/open-space.ts";
 import { workflowTelemetry } from "../../services/workflow/telemetry.ts";
-import type { Writer } from "../../shared/broker/storage/write.ts";
-import { createMetrics } from "../../shared/daemon/metrics.ts";
-import { openScope } from "../../shared/service/scope.ts";
+import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import { createMetrics } from "../../shared/daemon/process/metrics.ts";
+import { openScope } from "../../shared/daemon/scope.ts";
 import { scopeOptions } from "./scope.ts";
 
 export type TestHostSettings = Partial<HostSettings>;

@@ -1,5 +1,5 @@
 /** Workflow programs that together use every effect and scope, for tests of the engine and of the host. */
-import type { Json } from "../../shared/protocol/base/canonical.ts";
+import type { Json } from "../../shared/core/contract/canonical.ts";
 
 export type SampleProgram = {
   readonly name: string;

@@ -1,8 +1,8 @@
 /** Runs a sample program on a real space, and checks that faults changed neither its result nor its effects. */
 import { expect } from "vitest";
-import { agentsOf } from "../../shared/client/agents/agents.ts";
-import { approvalsOf } from "../../shared/client/checkpoints/approvals.ts";
-import { runActor } from "../../shared/protocol/ledger/run-rows.ts";
+import { agentsOf } from "../../shared/agents/client/agents.ts";
+import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { runActor } from "../../shared/identity/rows/runs.ts";
 import { until } from "./until.ts";
 import type { SampleProgram } from "./workflow-programs.ts";
 import type { WorkflowSpace } from "./workflow-space.ts";

@@ -5,7 +5,7 @@ import type { JobOutcome, Step } from "../../services/manager/host-api.ts";
 import { NO_TELEMETRY } from "../../services/manager/telemetry.ts";
 import { openWorkspace } from "../../services/manager/workspace/open.ts";
 import { workspaceOperations } from "../../services/manager/workspace/operations.ts";
-import { createLog } from "../../shared/daemon/log.ts";
+import { createLog } from "../../shared/daemon/process/log.ts";
 import {
   Change,
   type ChangeRef,
@@ -13,7 +13,7 @@ import {
   ExecResult,
   type LandArgs,
   LandResult,
-} from "../../shared/protocol/api/workspace-contract.ts";
+} from "../../shared/agents/contract/workspace.ts";
 
 export type TestWorkspace = ReturnType<typeof openTestWorkspace>;
 

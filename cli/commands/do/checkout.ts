@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
 import { isOnPath } from "../../../services/manager/runner/command.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { warn } from "../../connection/project-notices.ts";
 import type { Output } from "../../output/output.ts";
 

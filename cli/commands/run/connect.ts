@@ -1,7 +1,7 @@
 /** Connects a command to the workflow host. */
-import { runsOf } from "../../../shared/client/runs/runs.ts";
-import type { Runs } from "../../../shared/client/runs/types.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
+import type { Runs } from "../../../shared/workflows/client/types.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import { checkedWorkspace, noteOtherTeams } from "../../agents/project.ts";
 import { memberCredentials } from "../../auth/identity.ts";
 import { operatorCredentials, withClient } from "../../connection/operator.ts";

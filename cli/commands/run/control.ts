@@ -1,11 +1,11 @@
 /** `cotal run answer`, `cancel`, `resume`, `migrate` and `prune`: the commands that change existing workflow runs. */
 import type { Command } from "commander";
-import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import type { Runs } from "../../../shared/client/runs/types.ts";
-import { parseDuration } from "../../../shared/language/library/duration.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { RepeatedSteps } from "../../../shared/protocol/run/repeats.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import type { Runs } from "../../../shared/workflows/client/types.ts";
+import { parseDuration } from "../../../shared/workflows/language/library/duration.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";
 import { Exit, UsageError } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
 import type { Output } from "../../output/output.ts";

@@ -1,11 +1,11 @@
 /** `cotal run diff`: prints a run's change. */
 import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
-import { agentsOf } from "../../../shared/client/agents/agents.ts";
-import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
-import { Change, GIT_DIFF } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import { Change, GIT_DIFF } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { localWorkspace } from "../../connection/project-notices.ts";
 import type { Target } from "../../connection/target.ts";
 import { colourDiff } from "../../output/diff.ts";

@@ -1,11 +1,11 @@
 /** Says what is holding up a run's agents. Without it, a run whose agent waits for an approval would look hung. */
-import { agentsOf } from "../../../shared/client/agents/agents.ts";
-import { type Approval, approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
-import type { AgentInfo } from "../../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import type { RunStep } from "../../../shared/protocol/run/shapes.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Approval, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import type { Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";
 

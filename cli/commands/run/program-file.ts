@@ -1,8 +1,14 @@
 /** Reads a workflow file and prints its errors and warnings. */
 import { Option } from "commander";
-import { readWorkflow } from "../../../shared/client/runs/read-workflow.ts";
-import { type Diagnostic, type Program, check, compile, formatDiagnostic } from "../../../shared/language/index.ts";
-import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/language/pins.ts";
+import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
+import {
+  type Diagnostic,
+  type Program,
+  check,
+  compile,
+  formatDiagnostic,
+} from "../../../shared/workflows/language/index.ts";
+import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
 import type { Output } from "../../output/output.ts";
 import { oneLine, plural } from "../../output/text.ts";
 

@@ -1,11 +1,11 @@
 /** Prints a run's steps and state, once or as they happen. */
-import { pause } from "../../../shared/async/wait.ts";
-import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import { truncate } from "../../../shared/language/diagnostics.ts";
-import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
-import { Change, ExecResult, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import type { Run, RunStep, RunSummary } from "../../../shared/protocol/run/shapes.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { Exit } from "../../exit.ts";
 import type { Item, Output } from "../../output/output.ts";
 import { indented, oneLine } from "../../output/text.ts";

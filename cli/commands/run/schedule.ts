@@ -1,9 +1,9 @@
 /** `cotal run schedule`: starts runs on a cron schedule. */
 import { basename, parse } from "node:path";
 import type { Command } from "commander";
-import { sanitizeToken } from "../../../shared/protocol/base/channels.ts";
-import type { LanguageOption } from "../../../shared/protocol/run/language.ts";
-import type { Schedule } from "../../../shared/protocol/run/shapes.ts";
+import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
+import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
+import type { Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";

@@ -1,7 +1,7 @@
 /** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
 import { type Command, Option } from "commander";
-import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/protocol/run/shapes.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { usageCells, usageTable } from "../../agents/format.ts";
 import { Exit, wholeNumber } from "../../exit.ts";
 import type { Output } from "../../output/output.ts";

@@ -1,8 +1,8 @@
 /** `cotal run simulate`: runs a workflow against scripted answers, on a virtual clock. */
 import type { Command } from "commander";
-import { truncate } from "../../../shared/language/diagnostics.ts";
-import { type Simulation, dryRun, parseScript } from "../../../shared/language/index.ts";
-import type { Json } from "../../../shared/protocol/base/canonical.ts";
+import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { type Simulation, dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { Exit, argument } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";
 import type { Item, Output } from "../../output/output.ts";

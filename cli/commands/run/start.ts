@@ -1,10 +1,10 @@
 /** `cotal run start` and `fork`: start a run and show its progress. */
 import { basename } from "node:path";
 import type { Command } from "commander";
-import type { Runs } from "../../../shared/client/runs/types.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
-import type { LanguageOption } from "../../../shared/protocol/run/language.ts";
-import type { Started } from "../../../shared/protocol/run/shapes.ts";
+import type { Runs } from "../../../shared/workflows/client/types.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { LanguageOption } from "../../../shared/workflows/contract/language.ts";
+import type { Started } from "../../../shared/workflows/contract/shapes.ts";
 import { enterProject } from "../../connection/project-space.ts";
 import { Exit } from "../../exit.ts";
 import { jsonArgument } from "../../json-argument.ts";

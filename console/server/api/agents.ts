@@ -1,7 +1,7 @@
 /** The console's procedures for managed agents, and for the other peers that are online. */
 import { z } from "zod";
-import { agentsOf } from "../../../shared/client/agents/index.ts";
-import { peerLabel } from "../../../shared/client/index.ts";
+import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { peerLabel } from "../../../shared/sdk/index.ts";
 import {
   ControlArgs,
   InspectArgs,
@@ -9,8 +9,8 @@ import {
   LogsArgs,
   PsArgs,
   SpawnArgs,
-} from "../../../shared/protocol/api/manager-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+} from "../../../shared/agents/contract/manager-shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { procedure } from "./procedure.ts";
 
 export const AGENTS = {

@@ -9,12 +9,12 @@ import {
   peerLabel,
   readDirectMessages,
   resolveRecipient,
-} from "../../../shared/client/index.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { AUTOMATIC_PART } from "../../../shared/protocol/chat/parts.ts";
+} from "../../../shared/sdk/index.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { AUTOMATIC_PART } from "../../../shared/messaging/contract/parts.ts";
 import { procedure } from "./procedure.ts";
 
 export type Message = {

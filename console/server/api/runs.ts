@@ -1,10 +1,17 @@
 /** The console's procedures for workflow runs and approvals. */
 import { z } from "zod";
-import { approvalsOf } from "../../../shared/client/index.ts";
-import { runsOf } from "../../../shared/client/runs/index.ts";
-import { readAllSteps } from "../../../shared/client/runs/runs.ts";
-import { CheckpointResponse } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { ForkArgs, ListArgs, RunArgs, ShowArgs, StartArgs, StepsArgs } from "../../../shared/protocol/run/shapes.ts";
+import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { CheckpointResponse } from "../../../shared/checkpoints/contract/shapes.ts";
+import {
+  ForkArgs,
+  ListArgs,
+  RunArgs,
+  ShowArgs,
+  StartArgs,
+  StepsArgs,
+} from "../../../shared/workflows/contract/shapes.ts";
 import { procedure } from "./procedure.ts";
 
 export const RUNS = {

@@ -1,6 +1,6 @@
 /** One agent: its state, its controls, and its transcript or terminal. */
 import type { VNode } from "preact";
-import type { AgentInfo, ControlAction } from "../../../shared/client/agents/index.ts";
+import type { AgentInfo, ControlAction } from "../../../shared/agents/client/index.ts";
 import { Composer } from "../conversations/composer.tsx";
 import { type Me, type Result, call } from "../data/api.ts";
 import { useAction, useLive, useQuery } from "../data/live.ts";

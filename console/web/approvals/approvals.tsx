@@ -1,7 +1,7 @@
 /** Permission requests and workflow checkpoints. A prompt is never Markdown, which could hide part of a command. */
 import type { VNode } from "preact";
-import { diffLines } from "../../../shared/agents/diff-lines.ts";
-import type { Approval } from "../../../shared/client/index.ts";
+import { diffLines } from "../../../shared/agents/files/diff-lines.ts";
+import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";

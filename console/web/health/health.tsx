@@ -1,6 +1,6 @@
 /** Daemons, doctor findings, backlogs and role queues. */
 import type { VNode } from "preact";
-import type { TierPending } from "../../../shared/protocol/api/delivery-status-shapes.ts";
+import type { TierPending } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import type { Me, Result } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
 import { Badge, Header, Loaded, Table } from "../ui/elements.tsx";

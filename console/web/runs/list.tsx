@@ -1,7 +1,7 @@
 /** The filtered list of runs, and the form that starts one. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { RunState, RunSummary } from "../../../shared/client/runs/index.ts";
+import type { RunState, RunSummary } from "../../../shared/workflows/client/index.ts";
 import { type Me, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
 import { navigate, pathOf, useParam } from "../data/router.ts";

@@ -1,8 +1,8 @@
 /** One run: its state, open checkpoints, timeline, source and output. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import type { Approval } from "../../../shared/client/index.ts";
-import type { Run } from "../../../shared/client/runs/index.ts";
+import type { Approval } from "../../../shared/sdk/index.ts";
+import type { Run } from "../../../shared/workflows/client/index.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
 import { type Me, call } from "../data/api.ts";
 import { useAction, useLive } from "../data/live.ts";

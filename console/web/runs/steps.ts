@@ -1,5 +1,5 @@
 /** Loads a run's steps and arranges them by branch. */
-import type { RunStep } from "../../../shared/client/runs/index.ts";
+import type { RunStep } from "../../../shared/workflows/client/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useLive } from "../data/live.ts";
 import { clock } from "../ui/format.ts";

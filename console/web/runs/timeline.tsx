@@ -1,7 +1,7 @@
 /** A run's steps on a shared time axis. Only the rows near the viewport are rendered. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { Run } from "../../../shared/client/runs/index.ts";
+import type { Run } from "../../../shared/workflows/client/index.ts";
 import { toneOf, useNow } from "../ui/elements.tsx";
 import { duration } from "../ui/format.ts";
 import { type Row, waitsFor } from "./steps.ts";

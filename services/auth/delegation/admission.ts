@@ -2,20 +2,20 @@
  * Decides whether a side of an attach session, or a handle's holder, may connect, and with which permissions. The auth
  * callout calls this through `../edge/key-admission.ts`.
  */
-import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
-import type { HolderScope } from "../../../shared/grants/row.ts";
-import { requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
-import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
-import { readChain } from "../../../shared/ledger/handles/access.ts";
-import { readRow } from "../../../shared/ledger/store.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { connId } from "../../../shared/protocol/base/principals.ts";
-import { View, type ViewClaim } from "../../../shared/protocol/endpoint/views.ts";
-import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
-import { callerOf } from "../../../shared/protocol/signed/handles.ts";
-import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
-import type { MintRequest } from "../../../shared/trust/jwt.ts";
+import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
+import type { HolderScope } from "../../../shared/core/contract/permission-row.ts";
+import { requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
+import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
+import { readChain } from "../../../shared/delegation/server/handle-access.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { connId } from "../../../shared/core/contract/principals.ts";
+import { View, type ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
+import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import { callerOf } from "../../../shared/delegation/contract/handles.ts";
+import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
+import type { MintRequest } from "../../../shared/profiles/jwt.ts";
 import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "../edge/key-admission.ts";
 import { authorizeChain, requireCredential } from "./parties.ts";
 

@@ -2,23 +2,23 @@
  * Serves the commands for attach sessions and handles, and periodically closes sessions that have ended. The commands
  * and the sweep work only while this process is the authority plane.
  */
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { DELEGATION_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { fullIdOf, leafOf, parseChain } from "../../../shared/protocol/signed/handles.ts";
-import { MAX_SESSION_SECONDS } from "../../../shared/protocol/signed/sessions.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { createBuckets } from "../../../shared/serve/token-buckets.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { DELEGATION_CLUSTER } from "../../../shared/delegation/contract/commands.ts";
+import { fullIdOf, leafOf, parseChain } from "../../../shared/delegation/contract/handles.ts";
+import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/sessions.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { restrictTo } from "../managed/commands.ts";
 import { assertHoldsPlane } from "../plane/dependencies.ts";
 import type { DelegationDeps } from "./dependencies.ts";
 import { issue, list, redeem, revoke } from "./handles.ts";
 import { closeSession, openSession, sweepSessions } from "./sessions.ts";
 import { certifyKey, createHandleKeys } from "./signers.ts";
-import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 
 const SWEEP_MS = pollInterval(15_000);
 /** Per actor and command. Most of these commands write permanent rows. */

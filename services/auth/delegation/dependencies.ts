@@ -1,12 +1,12 @@
 /** What attach sessions and handles need from the auth service. */
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import { type SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
-import { sentinelUser } from "../../../shared/trust/sentinel.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { type SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import type { AuthKeys } from "../keys.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 

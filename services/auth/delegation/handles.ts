@@ -5,32 +5,32 @@
  * Invariants
  * 1. A new handle passes the same verification as a presented one before it is returned.
  * 2. A redeemed credential is indexed under every handle of its chain, so revoking any of those handles revokes it,
- *    even during the redemption (`shared/ledger/credentials/derived.ts`).
+ *    even during the redemption (`shared/identity/server/credentials/derived.ts`).
  * 3. A revocation returns only once the connections of all descendants are confirmed closed. It is safe to repeat.
  */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { readAnchor } from "../../../shared/ledger/anchors.ts";
-import { recordDerivedCredential } from "../../../shared/ledger/credentials/derived.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
+import { recordDerivedCredential } from "../../../shared/identity/server/credentials/derived.ts";
 import {
   addDelegation,
   connectionNameOf,
   readDelegations,
   removeDelegation,
-} from "../../../shared/ledger/delegations.ts";
-import { readChain } from "../../../shared/ledger/handles/access.ts";
-import { rightsOf, verifyChain } from "../../../shared/ledger/handles/verify.ts";
-import { revokeHandle } from "../../../shared/ledger/issuance/revoke.ts";
-import { createOrRead } from "../../../shared/ledger/store.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { generateNonce, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { chainEntry } from "../../../shared/protocol/ledger/source-rows.ts";
-import { type Anchor, Revocation } from "../../../shared/protocol/signed/anchors.ts";
-import type { IssueArgs, ListedHandle, RevokeArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
+} from "../../../shared/delegation/server/delegations.ts";
+import { readChain } from "../../../shared/delegation/server/handle-access.ts";
+import { rightsOf, verifyChain } from "../../../shared/delegation/server/verify-handle.ts";
+import { revokeHandle } from "../../../shared/identity/server/issuance/revoke.ts";
+import { createOrRead } from "../../../shared/identity/server/store.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { generateNonce, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { chainEntry } from "../../../shared/identity/rows/sources.ts";
+import { type Anchor, Revocation } from "../../../shared/delegation/contract/anchors.ts";
+import type { IssueArgs, ListedHandle, RevokeArgs } from "../../../shared/delegation/contract/commands.ts";
 import {
   type Chain,
   type Handle,
@@ -41,9 +41,9 @@ import {
   leafOf,
   parseChain,
   sourceOf,
-} from "../../../shared/protocol/signed/handles.ts";
-import { artifactRefused } from "../../../shared/protocol/signed/refusals.ts";
-import { keyIdOf, signArtifact } from "../../../shared/trust/artifacts.ts";
+} from "../../../shared/delegation/contract/handles.ts";
+import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts";
+import { keyIdOf, signArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { denied } from "../managed/delegator.ts";
 import { readActor } from "../plane/actor-reads.ts";
 import { retryLedgerConflicts } from "../plane/dependencies.ts";

@@ -2,14 +2,14 @@
  * Checks that every actor on whom an attach session or handle depends may still act. Runs when the session or handle is
  * redeemed for a credential, and at every connect with that credential.
  */
-import { requireLiveHandle, requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
-import { type VerifiedChain, verifyChain } from "../../../shared/ledger/handles/verify.ts";
-import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { type Chain, sourceOf } from "../../../shared/protocol/signed/handles.ts";
+import { requireLiveHandle, requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
+import { type VerifiedChain, verifyChain } from "../../../shared/delegation/server/verify-handle.ts";
+import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { type Chain, sourceOf } from "../../../shared/delegation/contract/handles.ts";
 import { denied } from "../managed/delegator.ts";
 import { delegationViolation, readActor } from "../plane/actor-reads.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";

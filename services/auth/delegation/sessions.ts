@@ -8,10 +8,10 @@
  * 2. A session stays in `SESSION_LIST` until both credentials are revoked and their connections are confirmed closed.
  *    The sweep uses that list to finish a close that a crash interrupted.
  */
-import { isCode, isConflict } from "../../../shared/broker/errors.ts";
-import { readAnchor } from "../../../shared/ledger/anchors.ts";
-import { recordDerivedCredential, requireOpenGate } from "../../../shared/ledger/credentials/derived.ts";
-import { revokeRow } from "../../../shared/ledger/credentials/family.ts";
+import { isCode, isConflict } from "../../../shared/core/broker/errors.ts";
+import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
+import { recordDerivedCredential, requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
+import { revokeRow } from "../../../shared/identity/server/credentials/family.ts";
 import {
   type Delegation,
   SESSION_LIST,
@@ -19,18 +19,18 @@ import {
   connectionNameOf,
   readDelegations,
   removeDelegation,
-} from "../../../shared/ledger/delegations.ts";
-import { readRow } from "../../../shared/ledger/store.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
-import type { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { callerOf } from "../../../shared/protocol/signed/handles.ts";
-import { artifactRefused } from "../../../shared/protocol/signed/refusals.ts";
-import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
-import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/trust/artifacts.ts";
+} from "../../../shared/delegation/server/delegations.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
+import type { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
+import { callerOf } from "../../../shared/delegation/contract/handles.ts";
+import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts";
+import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { CLOCK_TOLERANCE_SECONDS, verifyArtifact } from "../../../shared/delegation/client/artifacts.ts";
 import { denied } from "../managed/delegator.ts";
 import { retryLedgerConflicts } from "../plane/dependencies.ts";
 import { disconnectHolders } from "../plane/disconnect.ts";

@@ -1,13 +1,13 @@
 /** Registers the keys that sign handles and session grants. Their private halves exist only in a process's memory. */
 import { LRUCache } from "lru-cache";
-import { addAnchor, readAnchor } from "../../../shared/ledger/anchors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import type { Anchor, AnchorRole } from "../../../shared/protocol/signed/anchors.ts";
-import { keyIdOf } from "../../../shared/trust/artifacts.ts";
-import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
+import { addAnchor, readAnchor } from "../../../shared/delegation/server/anchors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import type { Anchor, AnchorRole } from "../../../shared/delegation/contract/anchors.ts";
+import { keyIdOf } from "../../../shared/delegation/client/artifacts.ts";
+import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import type { DelegationDeps } from "./dependencies.ts";
-import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 /** How long a key may sign. Its trust anchor stays valid longer, until the last artifact that it signed expires. */
 const SIGNING_SECONDS = 86_400;

@@ -10,30 +10,30 @@
  * 3. The JWT expires with the bearer (or its manager session), or with the root credential if that is sooner.
  * 4. Admission fails closed: any ledger error is a denial with a reason.
  */
-import type { HolderScope } from "../../../shared/grants/client-profiles.ts";
-import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
-import { Account } from "../../../shared/grants/row.ts";
-import { CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { CONN_ID } from "../../../shared/protocol/base/grammar.ts";
-import { type Principal, principal } from "../../../shared/protocol/base/principals.ts";
-import type { ConnectionLimits } from "../../../shared/protocol/chat/space-settings.ts";
-import { View } from "../../../shared/protocol/endpoint/views.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
+import type { HolderScope } from "../../../shared/profiles/client-profiles.ts";
+import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
+import { Account } from "../../../shared/core/contract/permission-row.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { CONN_ID } from "../../../shared/core/contract/grammar.ts";
+import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
+import type { ConnectionLimits } from "../../../shared/core/contract/space-settings.ts";
+import { View } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import {
   type BearerAct,
   type BearerClaims,
   BearerFault,
   type KnownBearerKey,
   verifyBearer,
-} from "../../../shared/trust/bearer.ts";
-import type { CalloutRequest } from "../../../shared/trust/callout.ts";
-import { type MintRequest, mintUser } from "../../../shared/trust/jwt.ts";
-import type { SigningKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/identity/keys/bearer.ts";
+import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
+import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
+import type { SigningKey } from "../../../shared/core/keys/keys.ts";
 import type { Authority, BearerCheck } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type Denial, denials } from "./denials.ts";
-import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
-import { sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
+import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
+import { sessionKey } from "../../../shared/delegation/rows.ts";
 import type { FullStore } from "./full-store.ts";
 
 export type AdmissionOptions = {

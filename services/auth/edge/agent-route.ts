@@ -3,8 +3,8 @@
  * in as the development issuer's user. This route therefore does not require it, and applies the public listener's
  * rules even on loopback.
  */
-import { AGENT_PATH_PREFIX, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { AGENT_PATH_PREFIX, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { invalidRequest, isAgentRequest } from "./exchange-request.ts";
 import type { Exchange } from "./exchange.ts";
 import type { FaceRoute } from "./http.ts";

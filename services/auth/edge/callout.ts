@@ -10,11 +10,11 @@
  * 5. Events contain no bearer, JWT or client-supplied text.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { sys } from "../../../shared/protocol/base/broker-subjects.ts";
-import { CALLOUT_QUEUE } from "../../../shared/grants/daemon-profiles.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { CALLOUT_QUEUE } from "../../../shared/profiles/daemon-profiles.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   type CalloutRequest,
   type RequestFault,
@@ -22,10 +22,10 @@ import {
   allowResponse,
   denyResponse,
   readCalloutRequest,
-} from "../../../shared/trust/callout.ts";
+} from "../../../shared/identity/keys/callout.ts";
 import { type AdmissionOptions, type Verdict, decideAdmission } from "./admission.ts";
 import { type Denial, type DenialReason, denialLine, denials } from "./denials.ts";
-import { setupCommand } from "../../../shared/trust/deployment.ts";
+import { setupCommand } from "../../../shared/core/keys/deployment.ts";
 
 export type CalloutOptions = AdmissionOptions & {
   /** Must be connected as one of the auth account's callout users. */

@@ -13,18 +13,18 @@
  */
 import { createHash } from "node:crypto";
 import type { z } from "zod";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import {
   type ChatOpenAnswer,
   ChatHolderRequest,
   ChatOpenRequest,
   type ChatRetireAnswer,
   ChatSessionPath,
-} from "../../../shared/protocol/api/chat-session-shapes.ts";
-import type { ExchangeAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { CHAT_PARENT } from "../../../shared/protocol/ledger/chat-rows.ts";
-import { ownerToken } from "../../../shared/trust/owner.ts";
+} from "../../../shared/identity/contract/chat-sessions.ts";
+import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
+import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
+import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Chat } from "../plane/chat/chat.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { invalidRequest } from "./exchange-request.ts";

@@ -1,6 +1,6 @@
 /** Rules that limit a space to some users of its identity provider, such as `hd=example.com` or `groups=eng|ops`. */
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
 
 /** The claim must equal one of the values or, if it is a list, contain one. */
 export type ClaimRule = { readonly claim: string; readonly values: readonly string[] };

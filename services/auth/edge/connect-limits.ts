@@ -10,8 +10,8 @@
  * 3. An attempt rejected by one limit is not charged to any other.
  */
 import { isIPv6 } from "node:net";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { type Rate, createBuckets } from "../../../shared/serve/token-buckets.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 
 export type LimitSizes = {
   readonly actor: Rate;

@@ -6,8 +6,8 @@
  *
  * Invariant: no message contains a bearer, a key or client-supplied text.
  */
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { BearerFault } from "../../../shared/trust/bearer.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { BearerFault } from "../../../shared/identity/keys/bearer.ts";
 import type { ExceededLimit } from "./connect-limits.ts";
 
 export const DenialReason = {

@@ -8,16 +8,16 @@
  * 2. A view-specific field is accepted only with its view.
  */
 import { z } from "zod";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { CHAT_ACTOR, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN } from "../../../shared/protocol/base/grammar.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { CHAT_ACTOR, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import {
   ManagerCallerClaim,
   AuthenticationKind,
   TransferWriterClaim,
   View,
   isView,
-} from "../../../shared/protocol/endpoint/views.ts";
-import { PresentedGrant } from "../../../shared/protocol/ledger/session-rows.ts";
+} from "../../../shared/endpoints/contract/wire/views.ts";
+import { PresentedGrant } from "../../../shared/delegation/rows.ts";
 import type { ViewRequest } from "../plane/authority-type.ts";
 import { type FaceResponse, refuse } from "./refusals.ts";
 

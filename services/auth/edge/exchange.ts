@@ -11,13 +11,24 @@
  * 4. A bearer never outlives its root credential, `MAX_BEARER_SECONDS`, or what its view depends on: the attach session
  *    of a `session-caller`, or the ID token of a `dm-reader`.
  */
-import { CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, type RandomBytes, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
-import type { ExchangeAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face, AuthenticationKind, VIEWS, View, type ViewClaim } from "../../../shared/protocol/endpoint/views.ts";
-import { type BearerClaims, type BearerSigner, MAX_BEARER_SECONDS, signBearer } from "../../../shared/trust/bearer.ts";
-import { base64url } from "../../../shared/trust/nats-jwt.ts";
-import { ownerToken } from "../../../shared/trust/owner.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type Principal, type RandomBytes, dotForm, principal } from "../../../shared/core/contract/principals.ts";
+import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
+import {
+  Face,
+  AuthenticationKind,
+  VIEWS,
+  View,
+  type ViewClaim,
+} from "../../../shared/endpoints/contract/wire/views.ts";
+import {
+  type BearerClaims,
+  type BearerSigner,
+  MAX_BEARER_SECONDS,
+  signBearer,
+} from "../../../shared/identity/keys/bearer.ts";
+import { base64url } from "../../../shared/core/keys/nats-jwt.ts";
+import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Authority, SignIn } from "../plane/authority-type.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { type ParsedExchange, type RequestedView, parseExchange } from "./exchange-request.ts";

@@ -8,8 +8,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
-import type { LocalExchangeFile } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import type { LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 
 /** Generates 256 random bits, encoded for use in an HTTP header. */
 export function newCapability(): string {

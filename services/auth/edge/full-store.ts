@@ -2,7 +2,7 @@
  * Lets the exchange explain a login that failed because the store is full. Every login is recorded in the ledger, and
  * the broker gives a rejected client no reason. The client then asks for a new bearer token.
  */
-import { isStoreFull } from "../../../shared/broker/errors.ts";
+import { isStoreFull } from "../../../shared/core/broker/errors.ts";
 
 /** Longer than a client's first retry delay, and short enough that logins work again soon after space is freed. */
 const REPORT_MS = 2000;

@@ -5,8 +5,8 @@
  * 1. Fastify's messages can quote the request, so they are never sent.
  * 2. Every response has an outcome, which is `not-executed` unless a route failed (§10).
  */
-import { ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
+import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import { type FaceResponse, type RefusalBody, refuse, retryLaterResponse } from "./refusals.ts";
 
 export const MAX_BODY_BYTES = 64 * 1024;

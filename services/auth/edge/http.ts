@@ -14,12 +14,12 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { RequestListener } from "node:http";
 import helmet from "@fastify/helmet";
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from "fastify";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { ExchangeHeader } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
-import type { BearerKey } from "../../../shared/trust/bearer.ts";
-import { type HttpServer, httpServer } from "../../../shared/service/http/server.ts";
-import type { TlsEvent, TlsFiles } from "../../../shared/service/http/tls.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ExchangeHeader } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { BearerKey } from "../../../shared/identity/keys/bearer.ts";
+import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.ts";
+import type { TlsEvent, TlsFiles } from "../../../shared/daemon/http/tls.ts";
 import { TLS_SETTING } from "./face-tls.ts";
 import {
   MAX_BODY_BYTES,

@@ -11,8 +11,8 @@
  */
 import { type JWTPayload, type JWTVerifyGetKey, errors, jwtVerify } from "jose";
 import { z } from "zod";
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
-import { LIFECYCLE_UID, PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/protocol/base/grammar.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { LIFECYCLE_UID, PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { type ClaimRule, satisfiesRule } from "./claim-rules.ts";
 import { type IssuerKeyOptions, IssuerMismatchError, checkAddress, issuerKeys } from "./issuer-keys.ts";
 

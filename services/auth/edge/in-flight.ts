@@ -6,7 +6,7 @@
  *
  * Invariant: a slot is released whether the request succeeds or fails.
  */
-import { createKeyedLimiter } from "../../../shared/serve/fair-share.ts";
+import { createKeyedLimiter } from "../../../shared/endpoints/server/fair-share.ts";
 import { type FaceResponse, retryLaterResponse } from "./refusals.ts";
 
 /** `busy`: the total limit is reached. `busy-with-you`: this owner's share is used up. */

@@ -5,21 +5,21 @@
  * 1. An instance may connect only while the actor that hosts it could connect, with the required capability.
  * 2. An instance that has an instance authority may connect only until that authority expires or is revoked.
  */
-import { requireAuthority } from "../../../shared/ledger/authority/records.ts";
-import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { isOpenFor, readLogin } from "../../../shared/ledger/serving/login.ts";
-import { type Row, readRow } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { connId } from "../../../shared/protocol/base/principals.ts";
-import { type AuthorityRow, type AuthorityRules, rulesOf } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { requireAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { isOpenFor, readLogin } from "../../../shared/identity/server/instances/login.ts";
+import { type Row, readRow } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { connId } from "../../../shared/core/contract/principals.ts";
+import { type AuthorityRow, type AuthorityRules, rulesOf } from "../../../shared/identity/rows/authorities.ts";
 import {
   EndpointCredentialRow,
   EndpointGateRow,
   endpointKey,
   instancePrincipal,
-} from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import type { InstanceLoginRow } from "../../../shared/protocol/ledger/login-rows.ts";
-import { instancePermissions } from "../../../shared/trust/instance-jwt.ts";
+} from "../../../shared/identity/rows/endpoints.ts";
+import type { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";
+import { instancePermissions } from "../../../shared/profiles/instance-jwt.ts";
 import type { Authority } from "../plane/authority-type.ts";
 import type { ClaimedIdentity, KeyAdmissionOptions, KeyLogin } from "./key-admission.ts";
 

@@ -9,18 +9,18 @@
  *    process cannot use up its successor's allowance. Any other attempt counts against its network address.
  */
 import { z } from "zod";
-import type { BuiltProfile } from "../../../shared/grants/matrix.ts";
-import { Account } from "../../../shared/grants/row.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { ACCOUNT_NKEY, LIFECYCLE_UID, USER_NKEY } from "../../../shared/protocol/base/grammar.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import { NatkeyRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import type { CalloutRequest } from "../../../shared/trust/callout.ts";
-import { type MintRequest, mintUser } from "../../../shared/trust/jwt.ts";
-import { verifyNative } from "../../../shared/trust/keys.ts";
-import { verifiedClaims } from "../../../shared/trust/nats-jwt.ts";
-import { MAX_SENTINEL_BYTES } from "../../../shared/trust/sentinel.ts";
+import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
+import { Account } from "../../../shared/core/contract/permission-row.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ACCOUNT_NKEY, LIFECYCLE_UID, USER_NKEY } from "../../../shared/core/contract/grammar.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import { NatkeyRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
+import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
+import { verifyNative } from "../../../shared/core/keys/keys.ts";
+import { verifiedClaims } from "../../../shared/core/keys/nats-jwt.ts";
+import { MAX_SENTINEL_BYTES } from "../../../shared/identity/keys/sentinel.ts";
 import { type AdmissionOptions, type Verdict, denialOf } from "./admission.ts";
 import { denials } from "./denials.ts";
 

@@ -5,9 +5,9 @@
  * Invariant: a failed read returns `unavailable`, never an empty list.
  */
 import { z } from "zod";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { ManagerInstancesAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { ownerToken } from "../../../shared/trust/owner.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
+import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Authority } from "../plane/authority-type.ts";
 import type { FaceRoute } from "./http.ts";
 import { type InFlight, createInFlight } from "./in-flight.ts";

@@ -6,7 +6,7 @@
  * 2. An exhausted budget only changes error responses. Valid credentials still work, or one client with an expired
  *    token would lock out everyone who shares its address.
  */
-import { type Rate, createBuckets } from "../../../shared/serve/token-buckets.ts";
+import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { hostKey } from "./connect-limits.ts";
 import type { Peer } from "./http.ts";
 import { type FaceResponse, retryLaterResponse } from "./refusals.ts";

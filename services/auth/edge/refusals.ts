@@ -3,12 +3,12 @@
  *
  * Invariant: no response echoes client input, a token or a library's error message.
  */
-import { type CotalError, ErrorCode, type Outcome } from "../../../shared/protocol/base/errors.ts";
-import { RATE_LIMITED } from "../../../shared/protocol/api/exchange-shapes.ts";
+import { type CotalError, ErrorCode, type Outcome } from "../../../shared/core/contract/errors.ts";
+import { RATE_LIMITED } from "../../../shared/identity/contract/exchange.ts";
 import type { SelectionRefusal } from "../plane/managers.ts";
 import type { ExceededLimit } from "./connect-limits.ts";
 import { ProofFault } from "./idp.ts";
-import { isStoreFull } from "../../../shared/broker/errors.ts";
+import { isStoreFull } from "../../../shared/core/broker/errors.ts";
 
 export type FaceResponse = {
   readonly status: number;

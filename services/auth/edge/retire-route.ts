@@ -8,10 +8,10 @@
  *    write. Otherwise it runs the same retirement operation as every other caller.
  */
 import { z } from "zod";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
-import { RetireLifecycleArgs } from "../../../shared/protocol/api/auth-shapes.ts";
-import { ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
+import { RetireLifecycleArgs } from "../../../shared/identity/contract/shapes.ts";
+import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import type { ActorAdministration } from "../plane/authority-type.ts";
 import type { FaceRoute } from "./http.ts";
 import { createInFlight } from "./in-flight.ts";

@@ -2,7 +2,7 @@
  * Publishes the space's OIDC issuer, client ID and scopes, so that users only need to know the exchange's URL. These
  * values are public, and the exchange still verifies every token.
  */
-import { ExchangePath, type SignInAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
+import { ExchangePath, type SignInAnswer } from "../../../shared/identity/contract/exchange.ts";
 import type { FaceRoute } from "./http.ts";
 
 export type SignInSource = {

@@ -8,15 +8,15 @@
  *    late request cannot affect a successor.
  * 3. Restoring a backup drops the digests. A grant without a digest accepts the first one that a manager presents.
  */
-import { isCode, isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
-import type { Row } from "../../../shared/ledger/store.ts";
-import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm, principal } from "../../../shared/protocol/base/principals.ts";
-import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { CHAT_PARENT } from "../../../shared/protocol/ledger/chat-rows.ts";
-import { isRunActor, runActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
+import type { Row } from "../../../shared/identity/server/store.ts";
+import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm, principal } from "../../../shared/core/contract/principals.ts";
+import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
+import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { readActor } from "../plane/actor-reads.ts";
 import { grantOnce, revokeIfCurrent } from "../plane/actors.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "../plane/dependencies.ts";
@@ -26,7 +26,7 @@ import { finishTakeover, takeOverActor } from "../plane/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
-import { createQuota, isOverQuota } from "../../../shared/service/retention.ts";
+import { createQuota, isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const { Spawn, AssignRoles } = CapabilityName;
 

@@ -6,25 +6,25 @@
  * ledger.
  */
 import { setMaxListeners } from "node:events";
-import { AuthCommand as Name, ServiceCommand } from "../../../shared/grants/commands.ts";
-import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/grants/identity-grants.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import { recordLogin } from "../../../shared/ledger/serving/login.ts";
-import type { AUTH_CLUSTER } from "../../../shared/protocol/api/auth-contract.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { Handlers } from "../../../shared/serve/serve.ts";
-import { issueDaemonCredential } from "../../../shared/service/issue-credential.ts";
-import { nowSeconds } from "../../../shared/service/identity.ts";
-import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
+import { AuthCommand as Name, ServiceCommand } from "../../../shared/core/contract/command-names.ts";
+import { AGENT_IDENTITY_COMMANDS, RUN_IDENTITY_COMMANDS } from "../../../shared/identity/permissions.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
+import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
+import { issueDaemonCredential } from "../../../shared/daemon/issue-credential.ts";
+import { nowSeconds } from "../../../shared/daemon/identity.ts";
+import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
 import type { ResumeEvent } from "../plane/operations.ts";
 import { createAgentQuota, enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
-import { DELEGATION_COMMANDS } from "../../../shared/grants/delegation-profiles.ts";
-import { AUTHORITY_COMMANDS } from "../../../shared/grants/remote-manager-grants.ts";
+import { DELEGATION_COMMANDS } from "../../../shared/delegation/permissions.ts";
+import { AUTHORITY_COMMANDS } from "../../../shared/agents/permissions/remote-manager.ts";
 
 const OWN_LANES = new Set([
   ...AGENT_IDENTITY_COMMANDS,

@@ -1,10 +1,10 @@
 /** Looks up the actor on whose behalf an agent is spawned or a workflow runs. */
-import type { LedgerStore, Row } from "../../../shared/ledger/store.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
+import type { LedgerStore, Row } from "../../../shared/identity/server/store.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import { delegationViolation, readActor } from "../plane/actor-reads.ts";
 
 /** Capabilities that are never delegated to an agent or a run. */

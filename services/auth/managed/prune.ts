@@ -8,28 +8,28 @@
  * 2. The row by which a sweep finds a lifecycle goes last, so the next sweep completes an interrupted one.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { leaderEntries, leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { removeEntry, removeSubject } from "../../../shared/broker/storage/remove.ts";
-import { readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { leaderEntries, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { removeEntry, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
 import {
   IDENTITY_RETENTION_CLUSTER,
   type PruneIdentitiesAnswer,
   type PruneIdentitiesArgs,
   RetentionCommand,
-} from "../../../shared/protocol/api/retention-contract.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { type LifecycleRef, RunGrantRow, runActor, runGrantKey } from "../../../shared/protocol/ledger/run-rows.ts";
+} from "../../../shared/spaces/contract/retention.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { type LifecycleRef, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
-import { takeoverOpId } from "../../../shared/ledger/lifecycle/takeover.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { readWorkLimits, sweepUntilStopped } from "../../../shared/service/retention.ts";
+import { takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { readWorkLimits, sweepUntilStopped } from "../../../shared/daemon/retention.ts";
 import { restrictTo } from "./commands.ts";
 
 const CONCURRENCY = 16;

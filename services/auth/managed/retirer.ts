@@ -5,10 +5,10 @@
  * that gate and finishes the retirement (`../plane/operations.ts`).
  */
 import pLimit from "p-limit";
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 import type { ResumeEvent, UnfinishedOperation } from "../plane/operations.ts";
 import { finishActorRetirement, startActorRetirement } from "../plane/retire.ts";

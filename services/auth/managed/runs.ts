@@ -6,30 +6,30 @@
  * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
  * 3. A login checks the run again after recording its credential, so no credential is returned after a retirement.
  */
-import { UNLIMITED } from "../../../shared/broker/connection/self-minted-credential.ts";
-import { CredentialLifetime } from "../../../shared/grants/matrix.ts";
-import type { HolderScope } from "../../../shared/grants/row.ts";
-import { resolveCapabilities } from "../../../shared/ledger/capabilities.ts";
-import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { reserve } from "../../../shared/ledger/lifecycle/reservation.ts";
-import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
-import { readGate, readHead } from "../../../shared/ledger/transitions.ts";
+import { UNLIMITED } from "../../../shared/profiles/self-minted-credential.ts";
+import { CredentialLifetime } from "../../../shared/profiles/matrix.ts";
+import type { HolderScope } from "../../../shared/core/contract/permission-row.ts";
+import { resolveCapabilities } from "../../../shared/identity/server/capabilities.ts";
+import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
+import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { reserve } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
+import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
 import {
   AdmittedRun,
   type RunAdmitArgs,
   type RunLoginAnswer,
   type RunLoginArgs,
-} from "../../../shared/protocol/api/identity-shapes.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { generateLifecycleUid, principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import type { ConnectionLimits } from "../../../shared/protocol/chat/space-settings.ts";
-import { CapabilityName, intersectCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../shared/protocol/ledger/run-rows.ts";
-import { signerFor } from "../../../shared/service/keys.ts";
-import { mintUser } from "../../../shared/trust/jwt.ts";
+} from "../../../shared/identity/contract/managed-identities.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { generateLifecycleUid, principal, samePrincipal } from "../../../shared/core/contract/principals.ts";
+import type { ConnectionLimits } from "../../../shared/core/contract/space-settings.ts";
+import { CapabilityName, intersectCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
+import { signerFor } from "../../../shared/daemon/keys.ts";
+import { mintUser } from "../../../shared/profiles/jwt.ts";
 import type { AuthKeys } from "../keys.ts";
 import { activationRequestFor } from "../plane/activation.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
@@ -37,7 +37,7 @@ import { intersectChannelLists, normalisePermissions } from "../plane/envelope.t
 import { finishActorRetirement } from "../plane/retire.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
 import type { Retirer } from "./retirer.ts";
-import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 export type RunDeps = PlaneDeps & { readonly keys: AuthKeys; readonly limits: () => ConnectionLimits };
 

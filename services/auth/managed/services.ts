@@ -7,24 +7,20 @@ import {
   renewInstance,
   revokeAuthority,
   stageInstance,
-} from "../../../shared/ledger/authority/operations.ts";
-import { bindAuthority, readAuthority } from "../../../shared/ledger/authority/records.ts";
-import { requireName } from "../../../shared/ledger/serving/gate.ts";
-import type { ServingLedgerDeps } from "../../../shared/ledger/serving/types.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
-import {
-  SERVICE_AUTHORITY_CLUSTER,
-  type StepAnswer,
-  type StepArgs,
-} from "../../../shared/protocol/user-services/contract.ts";
-import { SERVICE_FAMILY } from "../../../shared/protocol/user-services/rows.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { nowSeconds } from "../../../shared/service/identity.ts";
-import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
+} from "../../../shared/identity/server/authority/operations.ts";
+import { bindAuthority, readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { requireName } from "../../../shared/identity/server/instances/gate.ts";
+import type { ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
+import { SERVICE_AUTHORITY_CLUSTER, type StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
+import { SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { nowSeconds } from "../../../shared/daemon/identity.ts";
+import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import type { AuthKeys } from "../keys.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/serving.ts";
+import { servingDeps } from "../plane/instances.ts";
 import { restrictTo } from "./commands.ts";
 import { denied } from "./delegator.ts";
 

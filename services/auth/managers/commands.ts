@@ -2,27 +2,27 @@
  * Serves the commands for instance authorities. In the background, it revokes authorities that have expired, and
  * finishes revocations that were interrupted.
  */
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { revokeAuthority } from "../../../shared/ledger/authority/operations.ts";
-import { readLogin } from "../../../shared/ledger/serving/login.ts";
-import { instanceReplacedError } from "../../../shared/ledger/serving/keys.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/protocol/remote/authority-contract.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { nowSeconds } from "../../../shared/service/identity.ts";
-import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
-import { instanceSentinel } from "../../../shared/trust/instance-jwt.ts";
-import { platformOwner } from "../../../shared/trust/owner.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { revokeAuthority } from "../../../shared/identity/server/authority/operations.ts";
+import { readLogin } from "../../../shared/identity/server/instances/login.ts";
+import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/identity/contract/authorities.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { nowSeconds } from "../../../shared/daemon/identity.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
+import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
+import { platformOwner } from "../../../shared/identity/keys/owner.ts";
 import { requireInstance } from "../edge/instance-admission.ts";
 import type { AuthKeys } from "../keys.ts";
 import { restrictTo } from "../managed/commands.ts";
 import { denied } from "../managed/delegator.ts";
 import type { Authority } from "../plane/authority-type.ts";
 import { type PlaneDeps, assertHoldsPlane } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/serving.ts";
+import { servingDeps } from "../plane/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
 import { admitEnvironment, bindAgent } from "./environments.ts";
 import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";

@@ -13,12 +13,12 @@ import {
   bindAuthority,
   readAuthority,
   requireAuthority,
-} from "../../../shared/ledger/authority/records.ts";
-import type { LedgerStore, Row } from "../../../shared/ledger/store.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { type AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
-import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/protocol/remote/authority-contract.ts";
+} from "../../../shared/identity/server/authority/records.ts";
+import type { LedgerStore, Row } from "../../../shared/identity/server/store.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { type AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/identity/contract/authorities.ts";
 import { denied } from "../managed/delegator.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
 import { excessPermission, normalisePermissions } from "../plane/envelope.ts";

@@ -6,28 +6,32 @@
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
  * an instance of another.
  */
-import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
+import {
+  activateInstance,
+  renewInstance,
+  stageInstance,
+} from "../../../shared/identity/server/authority/operations.ts";
 import {
   type AuthorityRef,
   authorityInstanceId,
   bindAuthority,
   readAuthority,
   requireAuthority,
-} from "../../../shared/ledger/authority/records.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import type { InstanceLogin } from "../../../shared/protocol/ledger/login-rows.ts";
+} from "../../../shared/identity/server/authority/records.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import type {
   Assignment,
   PlatformArgs,
   RegisterArgs,
   Registration,
   RegistrationStep,
-} from "../../../shared/protocol/remote/authority-contract.ts";
+} from "../../../shared/identity/contract/authorities.ts";
 import { denied, requireDelegator } from "../managed/delegator.ts";
 import type { PlaneDeps } from "../plane/dependencies.ts";
-import { servingDeps } from "../plane/serving.ts";
+import { servingDeps } from "../plane/instances.ts";
 import { authenticateEnvironment } from "./environments.ts";
 
 export type RegistrationDeps = PlaneDeps & {

@@ -8,15 +8,15 @@
  */
 import { hash } from "node:crypto";
 import pLimit from "p-limit";
-import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { instancePrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
+import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
@@ -25,8 +25,8 @@ import {
   ManagerRequest,
   type RegisterArgs,
   Registration,
-} from "../../../shared/protocol/remote/authority-contract.ts";
-import { ownerToken } from "../../../shared/trust/owner.ts";
+} from "../../../shared/identity/contract/authorities.ts";
+import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { ConnectLimits } from "../edge/connect-limits.ts";
 import type { FaceRoute } from "../edge/http.ts";
 import type { IdentityProvider } from "../edge/idp.ts";

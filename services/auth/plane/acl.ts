@@ -5,10 +5,10 @@
  * Invariant: when a grant changes, removed channels, capabilities and roles leave the ACL row immediately. Added ones
  * reach it only when the actor next connects and gets a JWT that includes them (`record-connect.ts`).
  */
-import { readRow } from "../../../shared/ledger/store.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { intersectCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { intersectCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { intersectChannelLists } from "./envelope.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 

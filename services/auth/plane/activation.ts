@@ -4,9 +4,9 @@
  * The operation ID and digest depend only on the lifecycle's identity. Enrolment, retries, the chat sweep and
  * retirement therefore all run the same operation, from any process.
  */
-import type { ActivationRequest } from "../../../shared/ledger/lifecycle/activation.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { ActivationRequest } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
 /** `by` is `enrol` for an actor and `chat` for a chat session. */

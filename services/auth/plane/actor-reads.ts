@@ -4,10 +4,10 @@
  * Invariant: an actor is limited by the current grant of every ancestor. Revoking, retiring or narrowing a parent
  * affects its children immediately.
  */
-import { type LedgerStore, type Row, readRow } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm, samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { type LedgerStore, type Row, readRow } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm, samePrincipal } from "../../../shared/core/contract/principals.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { excessDelegation } from "./envelope.ts";
 
 /** Maximum length of a delegation chain. */

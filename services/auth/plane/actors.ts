@@ -9,22 +9,22 @@
  * 3. These commands never widen the ACL row. Every change rewrites it after the actor row, even with the same contents,
  *    so that a concurrent connect cannot restore the old permissions (`record-connect.ts`).
  */
-import { readGate } from "../../../shared/ledger/transitions.ts";
-import { managedRetirementOpId } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
-import type { Row } from "../../../shared/ledger/store.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
-import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
-import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import { CapabilityName, grantedCapabilities } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { readGate } from "../../../shared/identity/server/transitions.ts";
+import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import type { Row } from "../../../shared/identity/server/store.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import { checkName } from "../../../shared/messaging/contract/presence.ts";
+import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { ActorAdministration, Grant, ListedActors } from "./authority-type.ts";
 import { recordDaemonCredentials } from "./daemons.ts";
-import { createServing } from "./serving.ts";
+import { createServing } from "./instances.ts";
 import { assertNotReservedName } from "./enrol.ts";
 import { type ActorPermissions, excessPermission, normalisePermissions } from "./envelope.ts";
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
@@ -34,7 +34,7 @@ import { listFrozenGates } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { disconnectExcessAgents, hostedInstances } from "./disconnect.ts";
-import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
+import { delegatedConnections } from "../../../shared/delegation/server/delegations.ts";
 
 export function createAdministration(deps: PlaneDeps): ActorAdministration {
   const writeAsPlaneHolder = async <T>(run: () => Promise<T>): Promise<T> => {

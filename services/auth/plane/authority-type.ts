@@ -7,22 +7,22 @@
  *    `unavailable`.
  * 3. A rejection reason is one line without secrets, suitable for logs and responses.
  */
-import type { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
+import type { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
 import type {
   CopyCleanupState,
   DaemonEnterArgs,
   NarrowingProgress,
   ServingAnswer,
   ServingArgs,
-} from "../../../shared/protocol/api/auth-shapes.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { PLAIN_VIEWS, View, ViewClaim } from "../../../shared/protocol/endpoint/views.ts";
-import type { PresentedGrant } from "../../../shared/protocol/ledger/session-rows.ts";
-import type { BearerAct as Bearer } from "../../../shared/trust/bearer.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import type { ResolvedCapabilities } from "../../../shared/ledger/capabilities.ts";
-import type { Row } from "../../../shared/ledger/store.ts";
+} from "../../../shared/identity/contract/shapes.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { PLAIN_VIEWS, View, ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { PresentedGrant } from "../../../shared/delegation/rows.ts";
+import type { BearerAct as Bearer } from "../../../shared/identity/keys/bearer.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import type { ResolvedCapabilities } from "../../../shared/identity/server/capabilities.ts";
+import type { Row } from "../../../shared/identity/server/store.ts";
 import type { Manager, SelectionRefusal } from "./managers.ts";
 import type { UnfinishedOperationPage } from "./operations.ts";
 import type { RetirementProgress } from "./retire.ts";

@@ -1,5 +1,5 @@
 /** Assembles the ledger operations used for sign-in and actor administration. */
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { readActor } from "./actor-reads.ts";
 import { createAdministration } from "./actors.ts";
 import type { ActorAdministration, Authority } from "./authority-type.ts";
@@ -8,7 +8,7 @@ import { assertNotTakenOver, requireGrantedActor, enrol, verifyAgentSecret } fro
 import { ownManagers } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { createRecordConnect } from "./record-connect.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { chooseView } from "./views.ts";
 
 /**

@@ -15,19 +15,19 @@
  *    stays connected and gets its commands at the next connect.
  */
 import { LRUCache } from "lru-cache";
-import { resolveCapabilities } from "../../../shared/ledger/capabilities.ts";
-import { readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
-import { type LedgerStore, type RawRow, readRow } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { resolveCapabilities } from "../../../shared/identity/server/capabilities.ts";
+import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { type LedgerStore, type RawRow, readRow } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {
   CHAT_ACTOR,
   LIFECYCLE_UID,
   PRINCIPAL_TOKEN,
   ROOT_CREDENTIAL_ID,
-} from "../../../shared/protocol/base/grammar.ts";
-import { type Principal, dotForm, samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { CredentialRow, GateRow, HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm, samePrincipal } from "../../../shared/core/contract/principals.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { CredentialRow, GateRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
 import type {
   Authority,
@@ -39,8 +39,8 @@ import type {
 } from "./authority-type.ts";
 import { readChatGrant } from "./chat/check-chat.ts";
 import { type ViewDeps, viewRefusal } from "./views.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { CallerPolicyRow } from "../../../shared/protocol/user-services/rows.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { CallerPolicyRow } from "../../../shared/user-services/rows.ts";
 
 type CheckDeps = ViewDeps;
 

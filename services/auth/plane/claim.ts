@@ -16,12 +16,12 @@
  * 5. A holder whose scans keep failing releases the claim, and competes again only after a standby has had its turn.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { isConflict, isCode } from "../../../shared/broker/errors.ts";
-import { type LedgerStore, type Row, readRow } from "../../../shared/ledger/store.ts";
-import { toCotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { type ConnectionTuple, PlaneRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isConflict, isCode } from "../../../shared/core/broker/errors.ts";
+import { type LedgerStore, type Row, readRow } from "../../../shared/identity/server/store.ts";
+import { toCotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { type ConnectionTuple, PlaneRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { type Liveness, combineLiveness } from "./liveness.ts";
 
 export type ClaimState =

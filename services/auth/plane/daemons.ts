@@ -3,11 +3,11 @@
  *
  * Invariant: only the daemons listed here are accepted, and only under the space's system owner (`isReservedOwner`).
  */
-import { recordDaemonRows } from "../../../shared/ledger/credentials/daemon-credentials.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { DaemonEnterArgs } from "../../../shared/protocol/api/auth-shapes.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { recordDaemonRows } from "../../../shared/identity/server/credentials/daemon-credentials.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { DaemonEnterArgs } from "../../../shared/identity/contract/shapes.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type PlaneDeps, assertHoldsPlane } from "./dependencies.ts";
 
 const ALLOWED_DAEMONS: ReadonlySet<string> = new Set(["provisioner", "delivery"]);

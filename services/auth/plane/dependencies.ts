@@ -1,17 +1,17 @@
 /** Dependencies and helpers shared by the operations of the authority plane. */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import type { KeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import type { Principal, RandomBytes } from "../../../shared/protocol/base/principals.ts";
-import type { Executor } from "../../../shared/ledger/lifecycle/takeover-stage.ts";
-import type { ActorRow, ConnectionTuple } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import type { Principal, RandomBytes } from "../../../shared/core/contract/principals.ts";
+import type { Executor } from "../../../shared/identity/server/lifecycle/takeover-stage.ts";
+import type { ActorRow, ConnectionTuple } from "../../../shared/identity/rows/actors.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ActorPermissions } from "./envelope.ts";
 import type { RemotePlane } from "./remote-plane.ts";
-import type { Settle } from "../../../shared/ledger/lifecycle/obligations.ts";
+import type { Settle } from "../../../shared/identity/server/lifecycle/obligations.ts";
 
 /** `auto` creates an actor on its first sign-in. `granted` requires a grant from the operator first. */
 export type EnrolPolicy = "auto" | "granted";

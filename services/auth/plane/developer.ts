@@ -3,14 +3,14 @@
  * capabilities are stored in the grant of that user's `cli` actor (`developer`), so `cotal actor narrow` can remove
  * them.
  */
-import { type Principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
+import { type Principal, samePrincipal } from "../../../shared/core/contract/principals.ts";
 import {
   CapabilityName,
   MAX_CAPABILITIES,
   sortedCapabilities,
-} from "../../../shared/protocol/endpoint/capabilities.ts";
-import { type ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { type ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { readActor } from "./actor-reads.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 

@@ -1,16 +1,16 @@
 /** Disconnects the holders of revoked credentials (§13.1). */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { hostedLogins } from "../../../shared/ledger/serving/login.ts";
-import { LEDGER_CONCURRENCY } from "../../../shared/ledger/store.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { instancePrincipal } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { hostedLogins } from "../../../shared/identity/server/instances/login.ts";
+import { LEDGER_CONCURRENCY } from "../../../shared/identity/server/store.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
 import { delegationViolation } from "./actor-reads.ts";
 import type { PlaneDeps } from "./dependencies.ts";
-import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
-import { readAuthority } from "../../../shared/ledger/authority/records.ts";
-import { rulesOf } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { delegatedConnections } from "../../../shared/delegation/server/delegations.ts";
+import { readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { rulesOf } from "../../../shared/identity/rows/authorities.ts";
 
 /**
  * Closes the holders' existing connections, and throws `unavailable` unless that is confirmed. Holders may reconnect

@@ -11,29 +11,29 @@
  * 4. An owner's new actors are created one at a time, so concurrent requests cannot exceed the limit.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow } from "../../../shared/ledger/store.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
-import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
-import { checkName } from "../../../shared/protocol/chat/presence.ts";
-import { ActorRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { AclRow, GateRow, HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
+import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow } from "../../../shared/identity/server/store.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm, generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import { checkName } from "../../../shared/messaging/contract/presence.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { AclRow, GateRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { aclOf, narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { EnrolledActor, SignIn } from "./authority-type.ts";
 import { normalisePermissions } from "./envelope.ts";
 import { type PlaneDeps, assertHoldsPlane, isNoPlane, retryLedgerConflicts } from "./dependencies.ts";
-import type { KeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
+import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import type { ForwardedSignIn } from "./remote-plane.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
-import { limitLifetime } from "../../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
 
 /** Reserved for chat sessions (§10) and services (§13.1). */
 const RESERVED_PREFIXES = ["chat_", "svc_"] as const;

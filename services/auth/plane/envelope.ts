@@ -2,12 +2,12 @@
  * Compares permissions for delegation (§9). Each of a child's entries must be contained in a single entry of its
  * parent. Being covered by several entries together is not enough.
  */
-import { containedIn, minimalList } from "../../../shared/protocol/base/channels.ts";
+import { containedIn, minimalList } from "../../../shared/core/contract/channels.ts";
 import {
   CapabilityName,
   containsCapability,
   sortedCapabilities,
-} from "../../../shared/protocol/endpoint/capabilities.ts";
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 /** An actor's permissions. Channel entries may contain NATS wildcards. */
 export type ActorPermissions = {

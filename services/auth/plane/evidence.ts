@@ -8,12 +8,12 @@
  *    message per key, so nothing remains once the marker expires.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { actorKey } from "../../../shared/identity/rows/actors.ts";
 import type { Evidence } from "./prune-natkeys.ts";
 
 /** Long enough for a scan in progress to see the deletion. */

@@ -10,15 +10,15 @@
  *    actors that are already enrolled, which are not forwarded.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { isNoRespondersError } from "../../../shared/client/rpc/call-errors.ts";
-import { AuthCommand } from "../../../shared/grants/commands.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm, principal } from "../../../shared/protocol/base/principals.ts";
-import { ChatOpenAnswer, type ChatOpenArgs, type EnrolArgs } from "../../../shared/protocol/api/auth-shapes.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { ChatSession } from "../../../shared/protocol/ledger/chat-rows.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
+import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
+import { ChatOpenAnswer, type ChatOpenArgs, type EnrolArgs } from "../../../shared/identity/contract/shapes.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { ChatSession } from "../../../shared/identity/rows/chat-sessions.ts";
 import { openChat } from "./chat/open.ts";
 import type { ChatDeps } from "./chat/dependencies.ts";
 import { enrolForwarded } from "./enrol.ts";

@@ -8,17 +8,17 @@
  * 3. A revocation succeeds only once the credentials are invalid and their holders are confirmed disconnected. Until
  *    then it throws, keeps what it has revoked, and resumes when called again.
  */
-import { type DerivedEntry, recordDerivedCredential } from "../../../shared/ledger/credentials/derived.ts";
-import { holdersOf } from "../../../shared/ledger/credentials/family.ts";
-import { type IssueRequest, issue, renew } from "../../../shared/ledger/issuance/issuance.ts";
-import { retireIssuance, revokeHandle } from "../../../shared/ledger/issuance/revoke.ts";
-import { type ResolvedAuthority, callerAuthority } from "../../../shared/ledger/issuance/resolve.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm, principal, samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { isSameRef } from "../../../shared/protocol/ledger/issued-rows.ts";
-import type { CredentialRow } from "../../../shared/protocol/ledger/rows.ts";
-import type { HandleSource, IssuedRef } from "../../../shared/protocol/ledger/source-rows.ts";
+import { type DerivedEntry, recordDerivedCredential } from "../../../shared/identity/server/credentials/derived.ts";
+import { holdersOf } from "../../../shared/identity/server/credentials/family.ts";
+import { type IssueRequest, issue, renew } from "../../../shared/identity/server/issuance/issuance.ts";
+import { retireIssuance, revokeHandle } from "../../../shared/identity/server/issuance/revoke.ts";
+import { type ResolvedAuthority, callerAuthority } from "../../../shared/identity/server/issuance/resolve.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm, principal, samePrincipal } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { isSameRef } from "../../../shared/identity/rows/issuances.ts";
+import type { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
+import type { HandleSource, IssuedRef } from "../../../shared/identity/rows/sources.ts";
 import { readActor } from "./actor-reads.ts";
 import { disconnectHolders } from "./disconnect.ts";
 import { type PlaneDeps, assertHoldsPlane, retryLedgerConflicts } from "./dependencies.ts";

@@ -6,12 +6,12 @@
  * else is unknown, and must never be treated as gone.
  */
 import { z } from "zod";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { type Gather, createGather, tryParseReply } from "../../../shared/broker/cluster/gather.ts";
-import { isServerTracked, listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
-import { sys } from "../../../shared/protocol/base/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { ConnectionTuple } from "../../../shared/protocol/ledger/actor-rows.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Gather, createGather, tryParseReply } from "../../../shared/core/broker/cluster/gather.ts";
+import { isServerTracked, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import { sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { ConnectionTuple } from "../../../shared/identity/rows/actors.ts";
 
 export type Liveness =
   | { readonly kind: "live" }

@@ -11,18 +11,18 @@
  * 2. An owner who has a manager never falls back to the host's, even if their own is unavailable.
  * 3. A failed read throws. It is never treated as "no manager".
  */
-import { readAuthority } from "../../../shared/ledger/authority/records.ts";
-import { type LedgerStore, readRow } from "../../../shared/ledger/store.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { readAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import {
   EndpointGateRow,
   ServiceSpec,
   ServiceStatus,
   endpointKey,
   instanceOfGate,
-} from "../../../shared/protocol/ledger/endpoint-rows.ts";
+} from "../../../shared/identity/rows/endpoints.ts";
 
 export type Manager = {
   readonly instanceId: string;

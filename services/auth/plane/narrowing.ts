@@ -8,8 +8,8 @@
  *    removed before that service writes any more, and connections are narrowed at their next sign-in.
  * 3. Nothing here fails the narrowing. The result only reports progress.
  */
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import type { CopyCleanupState, NarrowingProgress } from "../../../shared/protocol/api/auth-shapes.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import type { CopyCleanupState, NarrowingProgress } from "../../../shared/identity/contract/shapes.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 
 export type NarrowedAcl = {

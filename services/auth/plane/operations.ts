@@ -8,12 +8,12 @@
  *    left alone.
  * 3. A retirement that cannot finish yet is reported and retried for as long as this process is the authority plane.
  */
-import { pause } from "../../../shared/async/wait.ts";
-import { readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
-import { managedRetirementOpId } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, principal } from "../../../shared/protocol/base/principals.ts";
-import { type GateOperation, GateRow, HeadRow, ledgerKey, uidOfGate } from "../../../shared/protocol/ledger/rows.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
+import { type GateOperation, GateRow, HeadRow, ledgerKey, uidOfGate } from "../../../shared/identity/rows/ledger.ts";
 import type { LedgerPage, PlaneDeps } from "./dependencies.ts";
 import { finishActorRetirement } from "./retire.ts";
 

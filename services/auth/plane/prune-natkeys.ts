@@ -12,13 +12,13 @@
  * 4. Rows with a `service` field, which record an endpoint instance's connection, are kept regardless of `exp` and
  *    counted separately. Only service retirement, which is not implemented, may remove them.
  */
-import { pause } from "../../../shared/async/wait.ts";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import type { BucketRow, RowPage } from "../../../shared/broker/storage/reads.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import type { RandomBytes } from "../../../shared/protocol/base/principals.ts";
-import { EvidenceRow, userKeyOf } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import type { BucketRow, RowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { RandomBytes } from "../../../shared/core/contract/principals.ts";
+import { EvidenceRow, userKeyOf } from "../../../shared/identity/rows/actors.ts";
 
 export type Evidence = {
   /** Reads a page of rows from the leader, in write order. */

@@ -9,11 +9,11 @@
  *    revoked. Their connections may still be open, so the retirement checks for those itself.
  * 3. A gate frozen by an activation or retirement is never opened here.
  */
-import { describeGate, moveGate, readGate } from "../../../shared/ledger/transitions.ts";
-import { readRow } from "../../../shared/ledger/store.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { TakeoverStage, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { describeGate, moveGate, readGate } from "../../../shared/identity/server/transitions.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { TakeoverStage, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { combineLiveness } from "./liveness.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 

@@ -10,12 +10,12 @@
  * 3. Every permission change gives the grant a new revision, so the ACL needs updating only once per revision.
  */
 import { LRUCache } from "lru-cache";
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import { readRow } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { type NatkeyRow, actorKey } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { type NatkeyRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { aclOf } from "./acl.ts";
 import { readActor } from "./actor-reads.ts";
 import type { Authority, BearerCheck, ConnectAttempt, CheckSnapshot } from "./authority-type.ts";

@@ -1,6 +1,6 @@
 /** The requests that other auth processes forward to the authority plane. `forwarding.ts` sends and handles them. */
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import type { ChatHolderRow, ChatSession } from "../../../shared/protocol/ledger/chat-rows.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import type { ChatHolderRow, ChatSession } from "../../../shared/identity/rows/chat-sessions.ts";
 
 /** What the plane needs to know about a caller whose lifecycle is not active yet. */
 export type ForwardedSignIn = { readonly by: "person"; readonly name: string } | { readonly by: "agent" };

@@ -9,22 +9,22 @@
  *    revoked and after any login then in progress has finished.
  * 4. A lifecycle whose gate never opened has had no connections and needs no such check.
  */
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { type ActivationRequest, activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { readGate, readHead } from "../../../shared/ledger/transitions.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { type ActivationRequest, activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
 import {
   type StartedRetirement,
   beginRetirement,
   completeRetirement,
   managedRetirementOpId,
-} from "../../../shared/ledger/lifecycle/retirement.ts";
+} from "../../../shared/identity/server/lifecycle/retirement.ts";
 import { disconnectHolders, hostedInstances } from "./disconnect.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import { type PlaneDeps, retryLedgerConflicts } from "./dependencies.ts";
 import { reopenAbandonedGate } from "./reconcile.ts";
-import { delegatedConnections } from "../../../shared/ledger/delegations.ts";
+import { delegatedConnections } from "../../../shared/delegation/server/delegations.ts";
 
 /**
  * Retirement needs a head, which a lifecycle that was never activated lacks. This creates one by starting an activation

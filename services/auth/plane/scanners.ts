@@ -11,14 +11,14 @@
  * 4. Repeated scan failures end both, so that a standby can take over. A corrupt row is not such a failure, because
  *    every process would read the same row.
  */
-import { deferred } from "../../../shared/async/deferred.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { type Scanner, createScanner } from "../../../shared/broker/consumers/scanner.ts";
-import { scanWithScanners } from "../../../shared/ledger/scan.ts";
-import type { LedgerStore, Row, ScannedBucket } from "../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { type ScannedStore, scannedStream, scannerConsumer } from "../../../shared/protocol/base/names.ts";
-import type { ConnectionTuple, PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Scanner, createScanner } from "../../../shared/core/broker/consumers/scanner.ts";
+import { scanWithScanners } from "../../../shared/identity/server/scan.ts";
+import type { LedgerStore, Row, ScannedBucket } from "../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { type ScannedStore, scannedStream, scannerConsumer } from "../../../shared/core/contract/names.ts";
+import type { ConnectionTuple, PlaneRow } from "../../../shared/identity/rows/actors.ts";
 import { type ClaimConnections, ScansFailingError } from "./claim.ts";
 import { tupleOf } from "./liveness.ts";
 

@@ -3,9 +3,9 @@
  * §13.6). This is unrelated to chat sessions. The session has a row in the `sessions` bucket. The manager gives the
  * actor (the holder) a signed "session grant". What the actor presents must match the stored row.
  */
-import { readRow } from "../../../shared/ledger/store.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { SessionRow, sessionKey } from "../../../shared/protocol/ledger/session-rows.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { SessionRow, sessionKey } from "../../../shared/delegation/rows.ts";
 import { mayServeSessions } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 

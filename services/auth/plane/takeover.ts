@@ -4,11 +4,11 @@
  * Invariant: takeovers and retirements of one lifecycle never overlap. A queue ensures this within a process, and the
  * gate between processes.
  */
-import { takeOver, takeoverOpId } from "../../../shared/ledger/lifecycle/takeover.ts";
-import { stageTakeover } from "../../../shared/ledger/lifecycle/takeover-stage.ts";
-import { readGate, readHead } from "../../../shared/ledger/transitions.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
+import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { stageTakeover } from "../../../shared/identity/server/lifecycle/takeover-stage.ts";
+import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { PlaneDeps } from "./dependencies.ts";
 import { assertDisconnected, disconnectLifecycle } from "./retire.ts";
 

@@ -7,10 +7,10 @@
  * 2. A managed agent (one that a manager launched) can only have `manager-caller`, the view for calling a manager.
  * 3. Nothing is written here.
  */
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { AuthenticationKind, VIEWS, View, type ViewClaim } from "../../../shared/protocol/endpoint/views.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { AuthenticationKind, VIEWS, View, type ViewClaim } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 import type { BearerAct, AuthRejection, ViewRequest, ViewDecision } from "./authority-type.ts";
 import { SelectionRefusal, checkManager, selectManager } from "./managers.ts";
 import type { PlaneDeps } from "./dependencies.ts";

@@ -1,7 +1,7 @@
 /** The metric of instance authorities: those of remote managers, environments and user-owned services. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import { type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { AuthorityFamily } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import { type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
+import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
 
 /** Receives every authority that is not yet `revoked`. */
 export type AuthoritySample = (unrevoked: readonly AuthorityRow[]) => void;

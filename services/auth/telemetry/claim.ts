@@ -1,7 +1,7 @@
 /** Metrics, logs and the health check for the election of a space's authority plane (`../plane/claim.ts`). */
-import type { Check } from "../../../shared/daemon/health.ts";
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Check } from "../../../shared/daemon/process/health.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { ClaimState } from "../plane/claim.ts";
 
 const MESSAGES: Readonly<Record<ClaimState["kind"], readonly ["info" | "warn", string]>> = {

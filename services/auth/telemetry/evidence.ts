@@ -1,7 +1,7 @@
 /** Metrics, logs and the health check for evidence rows, which record the public key of each accepted connection. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import type { Check } from "../../../shared/daemon/health.ts";
-import type { CotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import type { Check } from "../../../shared/daemon/process/health.ts";
+import type { CotalError } from "../../../shared/core/contract/errors.ts";
 import type { PruneEvent } from "../plane/prune-natkeys.ts";
 
 export type EvidenceTelemetry = {

@@ -1,7 +1,7 @@
 /** Metrics and logs for resuming retirements that another process left unfinished. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import type { LogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import type { LogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { ResumeEvent } from "../plane/operations.ts";
 
 export function resumeTelemetry(

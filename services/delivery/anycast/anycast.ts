@@ -1,11 +1,11 @@
 /** Tracks a space's role requests (§8.1): records who takes each, notifies its sender, and serves status and cancel. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { within } from "../../../shared/client/session/shutdown.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { DeliveryCommand as Name } from "../../../shared/grants/commands.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import type { DELIVERY_CLUSTER } from "../../../shared/protocol/api/delivery-contract.ts";
-import type { Handlers } from "../../../shared/serve/serve.ts";
+import { within } from "../../../shared/messaging/client/shutdown.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { DeliveryCommand as Name } from "../../../shared/core/contract/command-names.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import type { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
+import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { createNotices, noticeSubject } from "./notices.ts";
 import { type RailEvent, serveTakes } from "./rail.ts";
 import { type Requests, createRequests } from "./requests.ts";

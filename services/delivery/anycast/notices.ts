@@ -9,15 +9,15 @@
  *    may publish the same notice concurrently, with identical id and bytes.
  * 3. Failures are retried with backoff. Rows that do not fit in the in-memory queue are left to `sweep.ts`.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { type Principal, dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { parseAnycastKey } from "../../../shared/protocol/chat/anycast.ts";
-import type { CotalMessage } from "../../../shared/protocol/chat/message.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
+import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { AnycastRow, PendingNotice } from "./row.ts";
 import type { AnycastStore, Notice } from "./store.ts";
 

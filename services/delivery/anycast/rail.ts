@@ -11,20 +11,20 @@
  * 4. An invalid body or a storage failure gets a reply and never crashes the process.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { isBounded } from "../../../shared/protocol/base/canonical.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { reasonToDropRequest } from "../../../shared/service/forged-requests.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { isBounded } from "../../../shared/core/contract/canonical.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { reasonToDropRequest } from "../../../shared/daemon/forged-requests.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   TAKE_QUEUE,
   type TakeSubject,
   isReplyUnder,
   parseTake,
   spaceSubjects,
-} from "../../../shared/protocol/base/subjects.ts";
-import { type TakeReply, TakeRequest } from "../../../shared/protocol/chat/anycast.ts";
-import { within } from "../../../shared/client/session/shutdown.ts";
-import { createConcurrencySlots } from "../../../shared/serve/concurrency-slots.ts";
+} from "../../../shared/core/contract/subjects.ts";
+import { type TakeReply, TakeRequest } from "../../../shared/messaging/contract/anycast.ts";
+import { within } from "../../../shared/messaging/client/shutdown.ts";
+import { createConcurrencySlots } from "../../../shared/endpoints/server/concurrency-slots.ts";
 import { type Requests, rejectedTake } from "./requests.ts";
 
 export type RailEvent =

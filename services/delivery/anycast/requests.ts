@@ -9,8 +9,8 @@
  * 3. A cancel records `removal: "pending"` before it deletes the message, so any process can finish it.
  * 4. Callers learn nothing about other senders' requests.
  */
-import { isCode, isUnknownOutcome } from "../../../shared/broker/errors.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
+import { isCode, isUnknownOutcome } from "../../../shared/core/broker/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import {
   type AnycastStatus,
   type TakeCode,
@@ -19,8 +19,8 @@ import {
   anycastKey,
   epochToken,
   parseAnycastKey,
-} from "../../../shared/protocol/chat/anycast.ts";
-import type { AnycastArgs } from "../../../shared/protocol/api/delivery-shapes.ts";
+} from "../../../shared/messaging/contract/anycast.ts";
+import type { AnycastArgs } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import {
   type AnycastRow,
   type CancelledRow,

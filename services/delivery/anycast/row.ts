@@ -8,8 +8,8 @@
  * 3. Client-supplied values are bounded, so a row always fits in its bucket.
  */
 import { z } from "zod";
-import { digestOf } from "../../../shared/protocol/base/canonical.ts";
-import type { AnycastStatus, TakeCode } from "../../../shared/protocol/chat/anycast.ts";
+import { digestOf } from "../../../shared/core/contract/canonical.ts";
+import type { AnycastStatus, TakeCode } from "../../../shared/messaging/contract/anycast.ts";
 
 const Party = z.strictObject({ id: z.string(), name: z.string() });
 export type Party = z.infer<typeof Party>;

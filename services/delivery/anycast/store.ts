@@ -10,21 +10,21 @@
  */
 import { z } from "zod";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { type StoredEntry, leaderGet, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { type BucketRow, allRows } from "../../../shared/broker/storage/rows.ts";
-import { isKvTombstone } from "../../../shared/broker/storage/stored-headers.ts";
-import { type Writer, createWriter } from "../../../shared/broker/storage/write.ts";
-import { jsApi, kvKey, kvKeyOf } from "../../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { bucketStream, roleDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { parseSubject } from "../../../shared/protocol/base/subjects.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { type StoredEntry, leaderGet, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { type BucketRow, allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { isKvTombstone } from "../../../shared/core/broker/storage/stored-headers.ts";
+import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { jsApi, kvKey, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { bucketStream, roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { AnycastRow, type StoredRequest } from "./row.ts";
 
 export type FoundRow = {

@@ -8,10 +8,10 @@
  * 2. A row is never removed while it lists notices (`owed`) that have yet to be sent to the request's sender.
  * 3. Updates and removals are conditional on the row's revision, so several processes can sweep at once.
  */
-import { pause } from "../../../shared/async/wait.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { epochToken, parseAnycastKey } from "../../../shared/protocol/chat/anycast.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { epochToken, parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
 import type { Notices } from "./notices.ts";
 import type { Requests } from "./requests.ts";
 import type { AnycastStore, ScannedRequestRow } from "./store.ts";

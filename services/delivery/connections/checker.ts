@@ -12,13 +12,13 @@
  * 4. The service never disconnects itself: the reply would be lost and it would just reconnect.
  */
 import { z } from "zod";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { SETTLE_MS } from "../../../shared/broker/cluster/principal-connections.ts";
-import { sys } from "../../../shared/protocol/base/broker-subjects.ts";
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { PrincipalVerdict } from "../../../shared/protocol/api/delivery-shapes.ts";
-import { type Gather, tryParseReply } from "../../../shared/broker/cluster/gather.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { SETTLE_MS } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import type { PrincipalVerdict } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { type Gather, tryParseReply } from "../../../shared/core/broker/cluster/gather.ts";
 import type { ConnectionScan, ConnectionRef } from "./scan.ts";
 
 export type KickEvent = { readonly principal: string; readonly found: number; readonly closed: number };

@@ -4,10 +4,10 @@
  * A scan counts as complete only if it lists the service's own connection to the front account.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { createGather } from "../../../shared/broker/cluster/gather.ts";
-import { daemonPrincipal } from "../../../shared/ledger/lifecycle/daemon-lifecycle.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
+import { daemonPrincipal } from "../../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { DeliveryKeys } from "../keys.ts";
 import { type ConnectionRef, scanConnections, coalesceScans } from "./scan.ts";
 import { type KickEvent, type ConnectionChecker, createConnectionChecker, createKick } from "./checker.ts";

@@ -13,9 +13,9 @@ import {
   followPages,
   nameOf,
   connzPageRequest,
-} from "../../../shared/broker/cluster/connection-pages.ts";
-import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";
-import { type Server, listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
+} from "../../../shared/core/broker/cluster/connection-pages.ts";
+import { type Gather, fetchConnectionsPage } from "../../../shared/core/broker/cluster/gather.ts";
+import { type Server, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
 
 /** Identifies a connection. `cid` is the server's ID for it, which that server never reuses. */
 export type ConnectionRef = { readonly server: string; readonly cid: number };

@@ -5,8 +5,8 @@
  * 1. A join at the current end of the stream costs almost nothing, so a rejected caller can retry from there.
  * 2. Each group has a budget per lifecycle and another per owner, since an owner can create many lifecycles.
  */
-import { type Rate, createBuckets } from "../../../shared/serve/token-buckets.ts";
-import type { Lifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
+import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 
 /** Maximum number of posts that one join may backfill. */
 export const MAX_BEHIND = 10_000;

@@ -6,10 +6,10 @@
  * atomically with the copies, so a crash causes no duplicates.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type StoredEntry, directPage, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { CopyKind } from "../../../shared/protocol/base/headers.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { type StoredEntry, directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { CopyKind } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { CopyBatcher } from "./batching.ts";
 import { copyHeaders, readPost, targetOf } from "./copies.ts";
 import { type Member, wasMemberAt } from "./membership-index.ts";

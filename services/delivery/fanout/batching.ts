@@ -12,11 +12,11 @@
  * 3. At most two batches are in the broker's memory.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type BatchMessage, MAX_BATCH_MESSAGES, stageBatch } from "../../../shared/broker/storage/batch.ts";
-import type { MarkerLocation } from "../../../shared/broker/storage/markers.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { type BatchMessage, MAX_BATCH_MESSAGES, stageBatch } from "../../../shared/core/broker/storage/batch.ts";
+import type { MarkerLocation } from "../../../shared/messaging/server/markers.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { MAX_SKIPPED, type SkippedCopies, createSkippedCopies } from "../handled/skipped-copies.ts";
 import { type Marker, markerMessage, writeMarker } from "./marker.ts";
 

@@ -6,11 +6,11 @@
  * 2. A marker with another group count or an unexpected state cannot be claimed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { type StoredMarker, matchesGroupCount, readMarker } from "../../../shared/broker/storage/markers.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { type StoredMarker, matchesGroupCount, readMarker } from "../../../shared/messaging/server/markers.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { writeMarker } from "./marker.ts";
 import { type View, createView } from "./view.ts";
 import type { GroupWriterOptions } from "./types.ts";

@@ -8,12 +8,12 @@
  * 3. A target's current read list covers the channel.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
-import { type CopyKind, Header } from "../../../shared/protocol/base/headers.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { messageKey } from "../../../shared/protocol/chat/handled.ts";
-import { type CotalMessage, readDelivery } from "../../../shared/protocol/chat/message.ts";
-import { parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/reads.ts";
+import { type CopyKind, Header } from "../../../shared/core/contract/headers.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { messageKey } from "../../../shared/messaging/contract/handled.ts";
+import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { type Member, wasMemberAt } from "./membership-index.ts";
 import type { View } from "./view.ts";
 

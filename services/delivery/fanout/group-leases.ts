@@ -9,14 +9,14 @@
  *    spread. Beyond its share, it takes only free or expired leases.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { type HeldLease, type LeaseHolder, groupLease, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { type HeldLease, type LeaseHolder, groupLease, takeLease } from "../../../shared/core/broker/leases/lease.ts";
+import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HandledReports } from "../handled/reports.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 import { type Requests, createRequests } from "./requests.ts";

@@ -10,28 +10,28 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
 import {
   type LeaseHolder,
   type LeaseId,
   groupLease,
   readLease,
   takeLease,
-} from "../../../shared/broker/leases/lease.ts";
-import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
+} from "../../../shared/core/broker/leases/lease.ts";
+import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
 import {
   type GroupCountSetting,
   isRegroupDue,
   currentMarkers,
   readMarker,
-} from "../../../shared/broker/storage/markers.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type Membership, WRITER_DETAIL } from "../../../shared/protocol/api/delivery-shapes.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type Lifecycle, groupOf } from "../../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/server/markers.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type Membership, WRITER_DETAIL } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type Lifecycle, groupOf } from "../../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { HandledReports } from "../handled/reports.ts";
 import { type WakeSignal, createWakeSignal } from "./wake-signal.ts";
 import { type GroupLeaseEvent, type GroupLeases, noWriterError, holdGroups } from "./group-leases.ts";

@@ -1,7 +1,7 @@
 /** Caches the limit on stored copies per member. Each copy reports it in a header, at most five seconds stale (§8). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { historyLimits } from "../../../shared/broker/streams/limits.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { historyLimits } from "../../../shared/core/broker/streams/limits.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 
 export type CopyLimitReader = () => Promise<string>;
 

@@ -1,12 +1,12 @@
 /** Lists the caller's durable memberships (§7). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { DurableListAnswer } from "../../../shared/protocol/api/delivery-shapes.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { MemberRow } from "../../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { DurableListAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { MemberRow } from "../../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { membershipOf } from "./membership-steps.ts";
 
 /** Small enough to fit one reply even with channel names of 4,096 characters. */

@@ -6,14 +6,14 @@
  * 2. The marker has `Nats-TTL: never`, so the stream's age limit cannot remove it while the broker runs. For
  *    restarts, see `saved-marker.ts`.
  */
-import type { BatchMessage } from "../../../shared/broker/storage/batch.ts";
-import type { MarkerLocation } from "../../../shared/broker/storage/markers.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import type { BatchMessage } from "../../../shared/core/broker/storage/batch.ts";
+import type { MarkerLocation } from "../../../shared/messaging/server/markers.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 
 export type Marker = { readonly row: MarkerRow; readonly seq: number };
 

@@ -1,10 +1,10 @@
 /** Writes membership rows to the bucket and to the fan-out writer's cache, so that it sees them without a refresh. */
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { Lifecycle, MemberRow } from "../../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import type { Lifecycle, MemberRow } from "../../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Member } from "./membership-index.ts";
 import type { View } from "./view.ts";
 

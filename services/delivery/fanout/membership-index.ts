@@ -6,8 +6,8 @@
  *    of its prefixes is looked up only if some family has a prefix of that length.
  * 2. A lookup returns each lifecycle once, with all of its matching rows, so it gets one copy (§7).
  */
-import { isFamily } from "../../../shared/protocol/base/channels.ts";
-import type { Lifecycle, MemberRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { isFamily } from "../../../shared/core/contract/channels.ts";
+import type { Lifecycle, MemberRow } from "../../../shared/messaging/rows.ts";
 
 /** One stored membership. A lifecycle has one for each channel or family that it has joined. */
 export type Member = {

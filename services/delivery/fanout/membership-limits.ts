@@ -2,7 +2,7 @@
  * Limits on channel memberships. A fan-out writer keeps all of its member group's rows in memory, including ended ones,
  * so unbounded growth would crash every process that took over the group.
  */
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { MembershipUsage } from "./membership-index.ts";
 
 /** Total name length is limited as well as rows, because one channel name can have 4,096 characters. */

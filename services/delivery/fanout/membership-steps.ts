@@ -3,9 +3,9 @@
  *
  * Decisions use the fan-out writer's in-memory view. If its membership row is stale, the compare-and-set fails.
  */
-import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { isConcrete } from "../../../shared/protocol/base/channels.ts";
-import type { Membership } from "../../../shared/protocol/api/delivery-shapes.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isConcrete } from "../../../shared/core/contract/channels.ts";
+import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import type { Member } from "./membership-index.ts";
 import type { RowWriter } from "./member-store.ts";
 import { MAX_BEHIND } from "./backfill-budget.ts";

@@ -9,11 +9,11 @@
  *    the second write, so it never reports success.
  * 2. The marker records backfill progress, so a crash causes no duplicates.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { Member } from "./membership-index.ts";
 import { type BackfillDeps, backfillJoins } from "./backfill.ts";
 import { type MembershipStepDeps, joinStep, leaveStep, joinDeniedError, membershipOf } from "./membership-steps.ts";

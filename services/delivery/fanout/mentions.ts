@@ -8,14 +8,14 @@
  * 4. Presence is read at most once per lifecycle and page of posts, so a flood of mentions cannot stall fan-out.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { isKvTombstone, leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { defaultAgentName } from "../../../shared/protocol/base/agent-names.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { readPresence } from "../../../shared/protocol/chat/presence.ts";
-import { groupOf, parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { defaultAgentName } from "../../../shared/core/contract/agent-names.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { readPresence } from "../../../shared/messaging/contract/presence.ts";
+import { groupOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { type Post, type Target, sortTargets, targetOf } from "./copies.ts";
 import type { View } from "./view.ts";
 

@@ -7,9 +7,9 @@
  * 3. Nothing beyond `upToSeq` is read.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type Page, type StoredEntry, directPage } from "../../../shared/broker/storage/reads.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { type Page, type StoredEntry, directPage } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 
 const PAGE = 1000;
 const PAGE_BYTES = 2 * 1024 * 1024;

@@ -13,11 +13,16 @@
  *    the new group.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { publishBatch } from "../../../shared/broker/storage/batch.ts";
-import { type StoredMarker, isRegroupDue, currentMarkers, readMarker } from "../../../shared/broker/storage/markers.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { publishBatch } from "../../../shared/core/broker/storage/batch.ts";
+import {
+  type StoredMarker,
+  isRegroupDue,
+  currentMarkers,
+  readMarker,
+} from "../../../shared/messaging/server/markers.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 import { type Marker, markerMessage, writeMarker } from "./marker.ts";
 import { createRequests } from "./requests.ts";

@@ -5,9 +5,9 @@
  * 1. The endpoint's concurrency limit bounds the queue. Every request settles, even if its caller has given up.
  * 2. The writer reloads permissions after a request arrives and before deciding it, so a new grant is never missed.
  */
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import type { Membership } from "../../../shared/protocol/api/delivery-shapes.ts";
-import type { Lifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { Membership } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { type BackfillBudget, createBackfillBudget } from "./backfill-budget.ts";
 
 /** `pattern` is a channel or a family. `cursor` is the join position: later posts must be delivered. */

@@ -1,22 +1,22 @@
 /**
  * Rewinds a member group's stored positions after a rollback, in which a stream loses its newest messages and reuses
- * their sequences. Otherwise fan-out would skip the new messages. See `shared/broker/storage/rollback.ts`.
+ * their sequences. Otherwise fan-out would skip the new messages. See `shared/core/broker/storage/rollback.ts`.
  *
  * Invariants
  * 1. A rollback is recorded before it is repaired, so a crash cannot hide it.
  * 2. Each position is validated against the time it was stored, so the next writer completes an interrupted repair.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { leaderGet } from "../../../shared/broker/storage/leader.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import {
   type PositionValidator,
   bucketPositions,
   chatPositions,
   recordRollback,
-} from "../../../shared/broker/storage/rollback.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+} from "../../../shared/core/broker/storage/rollback.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { createRowWriter } from "./member-store.ts";
 import type { FanoutEvent } from "./types.ts";
 import type { View } from "./view.ts";

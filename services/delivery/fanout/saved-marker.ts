@@ -12,15 +12,15 @@
  *    must be written again.
  */
 import { z } from "zod";
-import { numberIn } from "../../../shared/broker/api.ts";
-import { type StoredMarker, matchesGroupCount } from "../../../shared/broker/storage/markers.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, leaseKey, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { numberIn } from "../../../shared/core/broker/api.ts";
+import { type StoredMarker, matchesGroupCount } from "../../../shared/messaging/server/markers.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, leaseKey, spaceNames } from "../../../shared/core/contract/names.ts";
+import { MarkerRow } from "../../../shared/messaging/rows.ts";
 import type { Marker } from "./marker.ts";
 import type { GroupWriterOptions } from "./types.ts";
 

@@ -10,10 +10,10 @@ import {
   currentGroupCount,
   matchesGroupCount,
   readMarker,
-} from "../../../shared/broker/storage/markers.ts";
-import { type AclSweptArgs, ACL_SWEEP_WAIT_MS } from "../../../shared/protocol/api/delivery-shapes.ts";
-import { groupOf } from "../../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/server/markers.ts";
+import { type AclSweptArgs, ACL_SWEEP_WAIT_MS } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { groupOf } from "../../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 
 const POLL_MS = 50;
 

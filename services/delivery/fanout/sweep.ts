@@ -4,14 +4,14 @@
  * Sweeping is idempotent. The group's progress marker records only completed sweeps, so an interrupted one is repeated.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
-import { leaderNext } from "../../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { parseSubject } from "../../../shared/protocol/base/subjects.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
+import { leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { targetOf } from "./copies.ts";
 import type { RowWriter } from "./member-store.ts";
 import type { View } from "./view.ts";

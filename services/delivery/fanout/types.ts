@@ -1,7 +1,7 @@
 /** Options and events of a fan-out writer. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Rollback } from "../../../shared/broker/storage/rollback.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
+import type { Rollback } from "../../../shared/core/broker/storage/rollback.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import type { HandledReports } from "../handled/reports.ts";
 import type { Requests } from "./requests.ts";
 import type { WakeSignal } from "./wake-signal.ts";

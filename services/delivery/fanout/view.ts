@@ -9,9 +9,9 @@
  * 3. A missing or invalid row authorises nothing.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { contains, containedIn, covers } from "../../../shared/protocol/base/channels.ts";
-import { withFastPath } from "../../../shared/protocol/base/hot-schema.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
+import { contains, containedIn, covers } from "../../../shared/core/contract/channels.ts";
+import { withFastPath } from "../../../shared/core/contract/hot-schema.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import {
   ChannelConfig,
   ChannelDefaults,
@@ -19,9 +19,9 @@ import {
   SPACE_KEY,
   type DeliveryClass,
   effectiveConfig,
-} from "../../../shared/protocol/chat/channel-config.ts";
-import { MemberRow, groupOf, memberOf, parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
-import { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/contract/channel-config.ts";
+import { MemberRow, groupOf, memberOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { type MembershipIndex, createMembershipIndex } from "./membership-index.ts";
 import { follow } from "./follow.ts";
 

@@ -8,10 +8,10 @@
  *    store's last sequences with backoff, and wakes the writers again if they have advanced.
  */
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { kvAll } from "../../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { kvAll } from "../../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { follow } from "./follow.ts";
 
 export type WakeSignal = {

@@ -13,12 +13,12 @@
  * 4. A writer stops if the group count changes, or its marker is sealed in preparation for that (`regroup.ts`).
  * 5. In a busy space, posts wait briefly, and a member that reports one as handled gets no copy (`../handled`).
  */
-import { pause } from "../../../shared/async/wait.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { CopyKind } from "../../../shared/protocol/base/headers.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { MarkerRow } from "../../../shared/protocol/ledger/member-rows.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { CopyKind } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { MarkerRow } from "../../../shared/messaging/rows.ts";
 import { delayPosts } from "../handled/delayed-posts.ts";
 import { type WriterMode, claim, markerIdentity } from "./claim.ts";
 import { createCopyBatcher } from "./batching.ts";

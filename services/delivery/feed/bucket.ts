@@ -8,21 +8,21 @@
  * 3. After any failure, the next `put` reads the whole bucket again.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import {
   FEED_VIEW_KEY,
   type FeedEntry,
   FeedRow,
   type FeedView,
   feedRow,
-} from "../../../shared/protocol/chat/membership-feed.ts";
+} from "../../../shared/messaging/contract/membership-feed.ts";
 
 /** The result of one `put`: the feed's total rows, and how many rows were written and removed. */
 export type FeedWriteCounts = { readonly rows: number; readonly written: number; readonly removed: number };

@@ -4,11 +4,11 @@
  * A lifecycle without a read list or an inbox gets no copies, so its leftover membership rows are ignored.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { overlap } from "../../../shared/protocol/base/channels.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { MemberRow, memberOf, parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
-import { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+import { overlap } from "../../../shared/core/contract/channels.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { MemberRow, memberOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { follow } from "../fanout/follow.ts";
 
 export type DurableView = {

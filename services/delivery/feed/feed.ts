@@ -9,15 +9,19 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { type LeaseHolder, type LeaseId, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { type CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { FEED_DUTY } from "../../../shared/protocol/base/names.ts";
-import { type FeedEntry, subscribedChannelParser, feedEntry } from "../../../shared/protocol/chat/membership-feed.ts";
-import type { Gather } from "../../../shared/broker/cluster/gather.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { type LeaseHolder, type LeaseId, takeLease } from "../../../shared/core/broker/leases/lease.ts";
+import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { type CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { FEED_DUTY } from "../../../shared/core/contract/names.ts";
+import {
+  type FeedEntry,
+  subscribedChannelParser,
+  feedEntry,
+} from "../../../shared/messaging/contract/membership-feed.ts";
+import type { Gather } from "../../../shared/core/broker/cluster/gather.ts";
 import { type FeedWriteCounts, createFeedBucket } from "./bucket.ts";
 import { type DurableView, followDurable } from "./durable.ts";
 import { type LiveView, createLiveScanner } from "./live.ts";

@@ -7,8 +7,8 @@
  *    after `STALE_LISTING_MS`.
  * 2. Memory use is bounded by the number of connections.
  */
-import type { Gather } from "../../../shared/broker/cluster/gather.ts";
-import { listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
+import type { Gather } from "../../../shared/core/broker/cluster/gather.ts";
+import { listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
 import {
   type ConnectionSubscriptions,
   type SubscriptionScanDeps,

@@ -4,21 +4,21 @@
  * The age is measured entirely by the broker's clock, so clock skew cannot make a stalled feed look fresh.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { overlap } from "../../../shared/protocol/base/channels.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { FEED_VIEW_KEY, FeedRow, FeedView } from "../../../shared/protocol/chat/membership-feed.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { overlap } from "../../../shared/core/contract/channels.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { FEED_VIEW_KEY, FeedRow, FeedView } from "../../../shared/messaging/contract/membership-feed.ts";
 import {
   type FeedAge,
   type FeedMember,
   MAX_SHOWN_PATTERNS,
   type MembersAnswer,
   type MembersArgs,
-} from "../../../shared/protocol/api/delivery-shapes.ts";
+} from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { listingPage } from "./page.ts";
 
 export async function readMembers(

@@ -5,17 +5,17 @@
  * current read lists, not from the membership feed.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { overlap } from "../../../shared/protocol/base/channels.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { overlap } from "../../../shared/core/contract/channels.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   MAX_SHOWN_PATTERNS,
   type MembersArgs,
   type ReachedAnswer,
-} from "../../../shared/protocol/api/delivery-shapes.ts";
-import { parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
-import { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { parseLifecycle } from "../../../shared/messaging/rows.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { listingPage } from "./page.ts";
 
 export async function readMentionRecipients(

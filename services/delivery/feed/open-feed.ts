@@ -5,14 +5,14 @@
  * A failure of these connections or of the observer's credential file makes the feed stale but never affects messaging.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import type { LeaseHolder } from "../../../shared/broker/leases/lease.ts";
-import type { OwnCredential } from "../../../shared/broker/connection/self-minted-credential.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import type { LeaseHolder } from "../../../shared/core/broker/leases/lease.ts";
+import type { OwnCredential } from "../../../shared/profiles/self-minted-credential.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { SystemUser } from "../keys.ts";
-import { createGather } from "../../../shared/broker/cluster/gather.ts";
+import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
 import { type Feed, type FeedEvent, startFeed } from "./feed.ts";
 
 export type OpenFeedOptions = {

@@ -4,7 +4,7 @@
  * The first item is always included, so that paging makes progress. Unreadable rows are counted and skipped.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type BucketRow, type RowPageRequest, rowPage } from "../../../shared/broker/storage/reads.ts";
+import { type BucketRow, type RowPageRequest, rowPage } from "../../../shared/core/broker/storage/reads.ts";
 
 /** Room for about five worst-case members, each with eight patterns of 4,096 characters. */
 const MAX_BYTES = 160_000;

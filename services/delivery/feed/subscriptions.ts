@@ -17,10 +17,10 @@ import {
   connzDetailRequest,
   followPages,
   nameOf,
-} from "../../../shared/broker/cluster/connection-pages.ts";
-import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";
-import type { Server } from "../../../shared/broker/cluster/servers.ts";
+} from "../../../shared/core/broker/cluster/connection-pages.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Gather, fetchConnectionsPage } from "../../../shared/core/broker/cluster/gather.ts";
+import type { Server } from "../../../shared/core/broker/cluster/servers.ts";
 
 export type ConnectionSubscriptions = {
   /** The principal, as `owner.actor`. */

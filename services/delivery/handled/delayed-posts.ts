@@ -9,8 +9,8 @@
  * 4. Posts wait longer while the broker is slow, because reports are then late too. Copying those posts for online
  *    members would slow the broker further.
  */
-import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
-import { REPORT_INTERVAL_MS } from "../../../shared/protocol/chat/handled.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/reads.ts";
+import { REPORT_INTERVAL_MS } from "../../../shared/messaging/contract/handled.ts";
 import type { Posts } from "../fanout/posts.ts";
 
 export const COPY_DELAY_MS = REPORT_INTERVAL_MS + 500;

@@ -9,8 +9,8 @@
  *    a few cannot cause that delay.
  */
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { parseHandledReport } from "../../../shared/protocol/chat/handled.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { parseHandledReport } from "../../../shared/messaging/contract/handled.ts";
 
 export type HandledReports = {
   readonly add: (lifecycle: string, payload: Uint8Array) => void;

@@ -6,12 +6,12 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import type { BatchMessage } from "../../../shared/broker/storage/batch.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import type { BatchMessage } from "../../../shared/core/broker/storage/batch.ts";
+import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 
 type PostId = Pick<StoredEntry, "seq" | "timeMs">;
 

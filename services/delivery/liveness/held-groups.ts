@@ -7,9 +7,9 @@
  */
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type LeaseHolder, groupLease, inspectLease } from "../../../shared/broker/leases/lease.ts";
-import { Plane } from "../../../shared/protocol/base/subjects.ts";
-import { createLiveness } from "../../../shared/service/liveness.ts";
+import { type LeaseHolder, groupLease, inspectLease } from "../../../shared/core/broker/leases/lease.ts";
+import { Plane } from "../../../shared/core/contract/subjects.ts";
+import { createLiveness } from "../../../shared/daemon/liveness.ts";
 import { livenessStateFromLeases } from "./verdict.ts";
 
 /**

@@ -7,8 +7,8 @@
  * - `stale`: another process holds a ready lease.
  * - `unbound`: no lease is ready.
  */
-import type { LeaseRow } from "../../../shared/broker/leases/lease.ts";
-import type { ResponderState } from "../../../shared/protocol/chat/liveness.ts";
+import type { LeaseRow } from "../../../shared/core/broker/leases/lease.ts";
+import type { ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
 export type ObservedLease = Pick<LeaseRow, "holder" | "ready"> | "none" | "unreadable";
 

@@ -5,9 +5,9 @@
  * affect the others.
  */
 import type { z } from "zod";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
-import type { ArtifactsAnswer, ArtifactsArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import type { ArtifactsAnswer, ArtifactsArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { maxReplyBytes } from "./reply-limits.ts";
 

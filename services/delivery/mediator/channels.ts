@@ -1,19 +1,19 @@
 /** The `channels` and `frontier` reads (§7), restricted to channels that the caller may read. */
 import type { z } from "zod";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { readJson } from "../../../shared/broker/storage/json-rows.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
-import { isConcrete } from "../../../shared/protocol/base/channels.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { isConcrete } from "../../../shared/core/contract/channels.ts";
 import {
   ChannelConfig,
   ChannelDefaults,
   DEFAULTS_KEY,
   SPACE_KEY,
   registryKey,
-} from "../../../shared/protocol/chat/channel-config.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { ChannelsArgs, FrontierArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+} from "../../../shared/messaging/contract/channel-config.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { ChannelsArgs, FrontierArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 

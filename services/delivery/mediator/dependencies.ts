@@ -1,7 +1,7 @@
 /** What the mediated reads of one space depend on. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { SpaceNames } from "../../../shared/protocol/base/names.ts";
-import type { SpaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import type { SpaceNames } from "../../../shared/core/contract/names.ts";
+import type { SpaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { AclReader } from "./read-list.ts";
 
 export type Mediator = {

@@ -5,11 +5,11 @@
  * size. A small scan is repeated for each request, and is therefore current.
  */
 import { LRUCache } from "lru-cache";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { type BucketRow, allRows } from "../../../shared/broker/storage/reads.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { type RosterEntry, readPresence } from "../../../shared/protocol/chat/presence.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { type BucketRow, allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { type RosterEntry, readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { type FollowedRow, follow } from "../fanout/follow.ts";
 import { findCandidateRecipients } from "../status/audience.ts";
 import { type ActorInbox, parseActorInbox } from "../status/pending.ts";

@@ -2,26 +2,26 @@
  * The `goal` and `goals` reads: a caller's own decisions and results, from the stream of facts (`epf`), and progress,
  * from the stream of events (`epe`). Except for quarantine facts, every subject read names the caller.
  */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import {
   parseEntry,
   readDecision,
   readFact,
   readGoalDecision,
   readGoalStatus,
-} from "../../../shared/broker/journal/facts.ts";
-import { directPage, leaderNext } from "../../../shared/broker/storage/reads.ts";
+} from "../../../shared/actions/server/facts.ts";
+import { directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
 import type {
   GoalAnswer,
   GoalArgs,
   GoalEvent,
   GoalsAnswer,
   GoalsArgs,
-} from "../../../shared/protocol/api/goal-shapes.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { readEvent } from "../../../shared/protocol/endpoint/read-envelope.ts";
-import { DecisionFact, QuarantineFact } from "../../../shared/protocol/journal/facts.ts";
-import { MAX_PROGRESS_BYTES } from "../../../shared/protocol/journal/goal.ts";
+} from "../../../shared/actions/contract/goal-shapes.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { readEvent } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
+import { DecisionFact, QuarantineFact } from "../../../shared/actions/contract/facts.ts";
+import { MAX_PROGRESS_BYTES } from "../../../shared/actions/contract/goal.ts";
 import {
   type GoalRef,
   factFilter,
@@ -29,10 +29,10 @@ import {
   parseDecisionSubject,
   progressFilter,
   submitterOf,
-} from "../../../shared/protocol/journal/subjects.ts";
+} from "../../../shared/actions/contract/subjects.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
-import { isPruned } from "../../../shared/broker/storage/stored-headers.ts";
+import { isPruned } from "../../../shared/core/broker/storage/stored-headers.ts";
 
 const PAGE_SIZE = 100;
 const READ_CONCURRENCY = 16;

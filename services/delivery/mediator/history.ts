@@ -8,12 +8,12 @@
  * 4. The work per call is bounded by the size of the reply, not of the stream.
  */
 import type { z } from "zod";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { type StoredEntry, directPage, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { dmDurable } from "../../../shared/protocol/base/names.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { type StoredEntry, directPage, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { dmDurable } from "../../../shared/core/contract/names.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { DmHistoryArgs, HistoryAnswer, HistoryArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { maxReplyBytes } from "./reply-limits.ts";
 

@@ -7,13 +7,13 @@
  * 3. Reads leave no state in the broker, so any process can serve the next page or a retry.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ReadCommand as Name } from "../../../shared/grants/commands.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { READS_CLUSTER } from "../../../shared/protocol/api/reads-contract.ts";
-import { type HandlerTable, type Handlers, handlersOf } from "../../../shared/serve/serve.ts";
-import { registryPage } from "../../../shared/serve/registry.ts";
-import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
+import { ReadCommand as Name } from "../../../shared/core/contract/command-names.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { READS_CLUSTER } from "../../../shared/spaces/contract/reads.ts";
+import { type HandlerTable, type Handlers, handlersOf } from "../../../shared/endpoints/server/serve.ts";
+import { registryPage } from "../../../shared/endpoints/server/registry.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { artifacts } from "./artifacts.ts";
 import { channels, frontier } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";

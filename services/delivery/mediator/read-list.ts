@@ -4,14 +4,14 @@
  * The lifecycle's row is read from the leader on every call, so removing a permission takes effect immediately.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { isKvTombstone, leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { containedIn, covers } from "../../../shared/protocol/base/channels.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { containedIn, covers } from "../../../shared/core/contract/channels.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 
 export type ReadAcl = {
   readonly list: readonly string[];

@@ -8,24 +8,24 @@
  * 3. Clients refuse to send to an actor without an inbox, so that answer comes from the leader and is never cached.
  */
 import { randomInt } from "node:crypto";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { consumerNames } from "../../../shared/broker/consumers/list.ts";
-import { readJson } from "../../../shared/broker/storage/json-rows.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
+import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
 import {
   type Audience,
   AudienceReason,
   type RecipientsAnswer,
   type RecipientsArgs,
-} from "../../../shared/protocol/api/recipients-shapes.ts";
-import { covers } from "../../../shared/protocol/base/channels.ts";
-import { PRINCIPAL_TOKEN } from "../../../shared/protocol/base/grammar.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { dmDurable, roleDurable } from "../../../shared/protocol/base/names.ts";
-import { type Principal, dotForm, isLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
-import { effectiveConfig } from "../../../shared/protocol/chat/channel-config.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { HeadRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/contract/recipients-shapes.ts";
+import { covers } from "../../../shared/core/contract/channels.ts";
+import { PRINCIPAL_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { dmDurable, roleDurable } from "../../../shared/core/contract/names.ts";
+import { type Principal, dotForm, isLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import { effectiveConfig } from "../../../shared/messaging/contract/channel-config.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
 import { readConfig, readDefaults } from "./channels.ts";
 import type { Mediator } from "./dependencies.ts";

@@ -3,7 +3,7 @@
  * accepts only the kinds that every client may read.
  */
 import type { z } from "zod";
-import type { RecordsAnswer, RecordsArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+import type { RecordsAnswer, RecordsArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { snapshot } from "./snapshot.ts";
 

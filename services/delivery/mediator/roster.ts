@@ -1,6 +1,6 @@
 /** The `roster` read (§6): pages of raw presence records, which the client validates. */
 import type { z } from "zod";
-import type { RosterAnswer, RosterArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+import type { RosterAnswer, RosterArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { Mediator } from "./dependencies.ts";
 import { snapshot } from "./snapshot.ts";
 

@@ -4,9 +4,9 @@
  * Rows are untrusted. A value that is invalid JSON, nested too deeply or too large for a reply becomes `null`. Page
  * size is measured after serialising, because that can exceed the stored size.
  */
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { type RowPageRequest, rowPage } from "../../../shared/broker/storage/reads.ts";
-import { isBounded } from "../../../shared/protocol/base/canonical.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { type RowPageRequest, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { isBounded } from "../../../shared/core/contract/canonical.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 

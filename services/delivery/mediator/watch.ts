@@ -6,40 +6,40 @@
  * 2. A changed record is returned with its current spec and status, so a slow watcher never applies a partial update.
  * 3. An event's publisher and name come from its subject. Malformed and oversized events are skipped.
  */
-import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
-import { type StreamPosition, entriesAfter, waitForEntry } from "../../../shared/broker/storage/long-poll.ts";
-import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
+import { type StreamPosition, entriesAfter, waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
+import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import {
   MAX_RECORD_BYTES,
   type RecordChange,
   type WatchAnswer,
   type WatchArgs,
   type WatchedEvent,
-} from "../../../shared/protocol/api/record-shapes.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { hasProvenance } from "../../../shared/protocol/base/headers.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import { SERVE_CAPABILITY, containsCapability } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { EndpointEvent } from "../../../shared/protocol/endpoint/envelope.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { parsePlaneSubject } from "../../../shared/protocol/endpoint/planes.ts";
-import { parseEventTopic } from "../../../shared/protocol/endpoint/topics.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
-import { INSTANCE_KIND, endpointRecordFilter, recordIdOf } from "../../../shared/protocol/records/endpoint-records.ts";
-import { eventFilter } from "../../../shared/protocol/records/events.ts";
-import { isStorable } from "../../../shared/protocol/records/storable.ts";
-import { endpointOwner, readRecord } from "../../../shared/serve/records.ts";
+} from "../../../shared/endpoints/contract/records.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { hasProvenance } from "../../../shared/core/contract/headers.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { SERVE_CAPABILITY, containsCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { EndpointEvent } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { parseEventTopic } from "../../../shared/endpoints/contract/wire/topics.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
+import { INSTANCE_KIND, endpointRecordFilter, recordIdOf } from "../../../shared/endpoints/rows/records.ts";
+import { eventFilter } from "../../../shared/endpoints/contract/events.ts";
+import { isStorable } from "../../../shared/endpoints/contract/storable.ts";
+import { endpointOwner, readRecord } from "../../../shared/endpoints/server/records.ts";
 import type { Mediator } from "./dependencies.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { hasRedeemedHandle } from "../../../shared/ledger/handles/access.ts";
-import { isInSubtree } from "../../../shared/protocol/signed/handle-rights.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
+import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";
+import { isInSubtree } from "../../../shared/delegation/contract/handle-rights.ts";
 
 const PAGE_ENTRIES = 200;
 

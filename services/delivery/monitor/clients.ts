@@ -5,9 +5,13 @@
  * each name is fetched once. A listing may miss connections while others close, which only postpones detecting a client
  * that is over a limit.
  */
-import { type ListedConnection, connzDetailRequest, nameOf } from "../../../shared/broker/cluster/connection-pages.ts";
-import { type Gather, fetchConnectionsPage } from "../../../shared/broker/cluster/gather.ts";
-import { type Server, listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
+import {
+  type ListedConnection,
+  connzDetailRequest,
+  nameOf,
+} from "../../../shared/core/broker/cluster/connection-pages.ts";
+import { type Gather, fetchConnectionsPage } from "../../../shared/core/broker/cluster/gather.ts";
+import { type Server, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
 import type { ConnectionRef } from "../connections/scan.ts";
 import type { PrincipalLimits } from "./types.ts";
 

@@ -9,18 +9,18 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { apiRequest, numberIn } from "../../../shared/broker/api.ts";
-import { nameOf } from "../../../shared/broker/cluster/connection-pages.ts";
-import { headersOf } from "../../../shared/broker/headers.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { isObject, parseJson } from "../../../shared/protocol/base/json.ts";
-import { roleDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { MONITOR_QUEUE, roleOf, rolePullSubjects } from "../../../shared/protocol/chat/senders.ts";
+import { apiRequest, numberIn } from "../../../shared/core/broker/api.ts";
+import { nameOf } from "../../../shared/core/broker/cluster/connection-pages.ts";
+import { headersOf } from "../../../shared/core/broker/headers.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { MONITOR_QUEUE, roleOf, rolePullSubjects } from "../../../shared/messaging/contract/senders.ts";
 import type { ServerWatch } from "./types.ts";
 
 /** An acknowledgement with this prefix is also a pull. The rest of its body is the pull request. */

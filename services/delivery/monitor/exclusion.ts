@@ -2,7 +2,7 @@
  * Keeps principals disconnected for a while. Only a revocation makes the broker refuse a static credential, so their
  * connections are closed repeatedly, and a client's reconnect backoff keeps it away in between.
  */
-import { pause } from "../../../shared/async/wait.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
 import type { Client } from "./clients.ts";
 
 const EXCLUDE_MS = 30_000;

@@ -7,16 +7,16 @@
  * 2. A failure of the monitor affects nothing else, and the service starts without waiting for it.
  */
 import { LRUCache } from "lru-cache";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause, unlessAborted } from "../../../shared/async/wait.ts";
-import { createGather } from "../../../shared/broker/cluster/gather.ts";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Identity } from "../../../shared/service/identity.ts";
-import type { Disconnect } from "../../../shared/service/request-limits.ts";
-import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
-import type { Violation } from "../../../shared/service/violations.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause, unlessAborted } from "../../../shared/core/async/wait.ts";
+import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Identity } from "../../../shared/daemon/identity.ts";
+import type { Disconnect } from "../../../shared/daemon/request-limits.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
+import type { Violation } from "../../../shared/daemon/violations.ts";
 import { createKick } from "../connections/checker.ts";
 import { type Client, createClientLister, findExcess } from "./clients.ts";
 import { watchEndlessPulls } from "./endless-pulls.ts";

@@ -1,6 +1,6 @@
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import type { Violation } from "../../../shared/service/violations.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import type { Violation } from "../../../shared/daemon/violations.ts";
 
 /** The traffic monitor's connections to one broker server. They do not reconnect. */
 export type ServerWatch = {

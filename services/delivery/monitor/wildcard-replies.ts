@@ -7,11 +7,11 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { storeExports } from "../../../shared/grants/exports.ts";
-import { dotForm, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { MONITOR_QUEUE, routeProbeSubject, senderOf } from "../../../shared/protocol/chat/senders.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { storeExports } from "../../../shared/core/contract/exports.ts";
+import { dotForm, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { MONITOR_QUEUE, routeProbeSubject, senderOf } from "../../../shared/messaging/contract/senders.ts";
 import type { ServerWatch } from "./types.ts";
 
 const PROBE_MS = Math.max(250, pollInterval(1000));

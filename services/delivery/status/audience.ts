@@ -4,14 +4,14 @@
  * The result is used only for reporting. The fan-out writer decides who gets a copy.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { defaultAgentName } from "../../../shared/protocol/base/agent-names.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
-import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
-import { covers } from "../../../shared/protocol/base/channels.ts";
-import { CopyKind } from "../../../shared/protocol/base/headers.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Lifecycle, MemberRow, memberOf } from "../../../shared/protocol/ledger/member-rows.ts";
+import { defaultAgentName } from "../../../shared/core/contract/agent-names.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
+import { covers } from "../../../shared/core/contract/channels.ts";
+import { CopyKind } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Lifecycle, MemberRow, memberOf } from "../../../shared/messaging/rows.ts";
 import { parseActorInbox } from "./pending.ts";
 
 export type CandidateRecipient = { readonly lifecycle: Lifecycle; readonly why: CopyKind };

@@ -3,16 +3,16 @@
  *
  * Only subjects that the caller publishes on are searched. `trace.ts` limits what is revealed about recipients.
  */
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type {
   SearchedRange,
   DeliveryStatusAnswer,
   DeliveryStatusArgs,
   TracedMessage,
-} from "../../../shared/protocol/api/delivery-status-shapes.ts";
-import { SentKind } from "../../../shared/protocol/api/delivery-status-shapes.ts";
-import type { StoredEntry } from "../../../shared/broker/storage/reads.ts";
+} from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import { SentKind } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/reads.ts";
 import { callerInboxStatus } from "./pending.ts";
 import { readOwnMessage, sentSources, searchId } from "./search.ts";
 import { fanoutProgress } from "./tiers.ts";

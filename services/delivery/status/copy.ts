@@ -7,8 +7,8 @@
  * The result is `absent` only if every possible copy was checked, and `unknown` if the read budget ran out first.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { CopyKind, Header } from "../../../shared/protocol/base/headers.ts";
+import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { CopyKind, Header } from "../../../shared/core/contract/headers.ts";
 
 export type Post = Pick<StoredEntry, "seq" | "timeMs" | "data">;
 export type FoundCopy = { readonly seq: number; readonly timeMs: number; readonly why: CopyKind };

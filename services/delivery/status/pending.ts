@@ -5,23 +5,23 @@
  * 1. Members see only their own counts. The full listing is a separate command that only operators may call.
  * 2. Lifecycles per reply and concurrent broker requests are limited.
  */
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { leaderLast, isKvTombstone, rowPage } from "../../../shared/broker/storage/reads.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { leaderLast, isKvTombstone, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import type {
   MemberPending,
   PendingAnswer,
   PendingArgs,
   DeliveryStatusAnswer,
   TierPending,
-} from "../../../shared/protocol/api/delivery-status-shapes.ts";
-import { type Lifecycle, parseLifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+} from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import { type Lifecycle, parseLifecycle } from "../../../shared/messaging/rows.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import {
   type ConsumerLocation,
   type DeliveryStatusDeps,

@@ -7,9 +7,9 @@
  * 2. If the consumer's counters are ambiguous, the state is `unsettled` or `unknown`.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type DurableState, durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { leaderGet, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import type { Recipient, RecipientState } from "../../../shared/protocol/api/delivery-status-shapes.ts";
+import { type DurableState, durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { leaderGet, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import type { Recipient, RecipientState } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { type Post, type ReadBudget, findCopy } from "./copy.ts";
 import type { CandidateRecipient } from "./audience.ts";
 import { type ActorInbox, readInboxOwner } from "./pending.ts";
@@ -21,7 +21,7 @@ import {
   copiesLocation,
   dmLocation,
 } from "./tiers.ts";
-import { isLater } from "../../../shared/broker/storage/rollback.ts";
+import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
 
 /**
  * Returns a post's state for one recipient. It is `ended` if the recipient's inbox no longer exists. If there is no

@@ -6,14 +6,14 @@
  * 2. A search is limited and reports how far it got, so an unsearched message is never reported as absent.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { type StoredEntry, directPage, leaderGet, leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { parseSubject, spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
-import type { SentKind } from "../../../shared/protocol/api/delivery-status-shapes.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { type StoredEntry, directPage, leaderGet, leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { parseSubject, spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import type { SentKind } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 
 export type SentSource = {
   readonly stream: string;

@@ -3,19 +3,23 @@
  * (§8). Counts come from the broker; only the oldest pending message is read, for its time.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { type GroupCountSetting, currentMarkers } from "../../../shared/broker/storage/markers.ts";
-import { leaderNext } from "../../../shared/broker/storage/reads.ts";
-import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { parseSubject, spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { ROLE_TOKEN } from "../../../shared/protocol/base/grammar.ts";
-import { subjectCounts } from "../../../shared/broker/streams/subject-counts.ts";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import type { FanoutState, OmittedRoles, TierPending } from "../../../shared/protocol/api/delivery-status-shapes.ts";
-import { type Lifecycle, groupOf } from "../../../shared/protocol/ledger/member-rows.ts";
-import { chatPositions } from "../../../shared/broker/storage/rollback.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { type GroupCountSetting, currentMarkers } from "../../../shared/messaging/server/markers.ts";
+import { leaderNext } from "../../../shared/core/broker/storage/reads.ts";
+import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { parseSubject, spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { ROLE_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import type {
+  FanoutState,
+  OmittedRoles,
+  TierPending,
+} from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import { type Lifecycle, groupOf } from "../../../shared/messaging/rows.ts";
+import { chatPositions } from "../../../shared/core/broker/storage/rollback.ts";
 
 export type DeliveryStatusDeps = {
   readonly store: NatsConnection;

@@ -6,8 +6,8 @@
  * 2. Recipients and reads per reply are limited. `after` is the cursor for the next page, and `whole` is false if a
  *    row limit cut the search short.
  */
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import {
   type StoredEntry,
   allRows,
@@ -15,13 +15,13 @@ import {
   leaderGet,
   leaderLast,
   rowPage,
-} from "../../../shared/broker/storage/reads.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { covers } from "../../../shared/protocol/base/channels.ts";
-import { CopyKind } from "../../../shared/protocol/base/headers.ts";
-import { parseSubject } from "../../../shared/protocol/base/subjects.ts";
-import { type AnycastStatus, parseAnycastKey } from "../../../shared/protocol/chat/anycast.ts";
+} from "../../../shared/core/broker/storage/reads.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { covers } from "../../../shared/core/contract/channels.ts";
+import { CopyKind } from "../../../shared/core/contract/headers.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
+import { type AnycastStatus, parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
 import {
   ChannelConfig,
   ChannelDefaults,
@@ -29,13 +29,13 @@ import {
   type DeliveryClass,
   effectiveConfig,
   registryKey,
-} from "../../../shared/protocol/chat/channel-config.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { TracedMessage } from "../../../shared/protocol/api/delivery-status-shapes.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/contract/channel-config.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { TracedMessage } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { AnycastRow, boundedRequestId } from "../anycast/row.ts";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { readSkipped } from "../handled/skipped-copies.ts";
 import { findCandidateRecipients } from "./audience.ts";
 import { readInboxOwner, parseActorInbox } from "./pending.ts";

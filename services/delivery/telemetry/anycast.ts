@@ -1,5 +1,5 @@
 /** Metrics and logs for requests to a role. They never include a request's body or ID. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { AnycastEvent } from "../anycast/anycast.ts";
 
 export function anycastTelemetry({

@@ -1,5 +1,5 @@
 /** Metrics and logs for the membership feed. They never include a principal or channel. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { FeedEvent } from "../feed/feed.ts";
 
 /** Incomplete coverage is logged only when it starts, changes or ends. */

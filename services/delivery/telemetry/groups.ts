@@ -1,6 +1,6 @@
 /** Metrics and logs for the fan-out to member groups. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import { MAX_GROUPS } from "../../../shared/protocol/ledger/member-rows.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
 import type { GroupEvent } from "../fanout/groups.ts";
 
 export function groupTelemetry({

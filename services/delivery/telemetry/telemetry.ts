@@ -1,12 +1,12 @@
 /** Registers the delivery service's metrics and creates the event handlers for each space. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { AnycastEvent } from "../anycast/anycast.ts";
 import type { KickEvent } from "../connections/checker.ts";
 import type { GroupEvent } from "../fanout/groups.ts";
 import { anycastTelemetry } from "./anycast.ts";
 import { feedTelemetry } from "./feed.ts";
 import { groupTelemetry } from "./groups.ts";
-import { isRenewalOverdue } from "../../../shared/trust/lifetimes.ts";
+import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 
 export type SpaceTelemetry = ReturnType<ReturnType<typeof deliveryTelemetry>>;
 

@@ -1,12 +1,12 @@
 /**
  * The handler of `attach`. The caller must be an admin, or share the agent's owner and have the capability `approve`.
  */
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import { ATTACH_CLUSTER } from "../../../shared/protocol/signed/attach-contract.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ATTACH_CLUSTER } from "../../../shared/agents/contract/attach.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { type RoutingContext, locate } from "../routing/access.ts";
 
 export function attachHandlers(context: RoutingContext): HandlerTable {

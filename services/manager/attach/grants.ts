@@ -4,23 +4,23 @@
  */
 import { randomBytes } from "node:crypto";
 import pLimit from "p-limit";
-import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { retryTransient } from "../../../shared/client/rpc/transient.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { EndpointName, endpointSubjects } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { Executor } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { Anchor } from "../../../shared/protocol/signed/anchors.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { EndpointName, endpointSubjects } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { Executor } from "../../../shared/agents/rows.ts";
+import { Anchor } from "../../../shared/delegation/contract/anchors.ts";
 import {
   DELEGATION_CLUSTER,
   SessionOpenAnswer,
   type SessionOpenArgs,
-} from "../../../shared/protocol/signed/delegation-contract.ts";
-import { type HandleHolder, callerOf } from "../../../shared/protocol/signed/handles.ts";
-import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
-import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
-import { signArtifact } from "../../../shared/trust/artifacts.ts";
-import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/delegation/contract/commands.ts";
+import { type HandleHolder, callerOf } from "../../../shared/delegation/contract/handles.ts";
+import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
+import { MAX_SESSION_SECONDS, type SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
+import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import type { RoutingContext } from "../routing/access.ts";
 import { WINDOW_FRAMES } from "./relay.ts";
 

@@ -5,9 +5,9 @@
  * and the viewer gets a new copy of the screen once it has caught up.
  */
 import { StringDecoder } from "node:string_decoder";
-import type { FrameStream } from "../../../shared/client/streams/frame-stream.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type AgentFrame, type ViewerFrame, dataFrames } from "../../../shared/protocol/signed/sessions.ts";
+import type { FrameStream } from "../../../shared/delegation/client/frame-stream.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type AgentFrame, type ViewerFrame, dataFrames } from "../../../shared/delegation/contract/sessions.ts";
 import type { Runner } from "../runner/control/handle.ts";
 
 /** The flow-control window of an attach session. */

@@ -3,11 +3,11 @@
  * (`grants.ts`) and redeems it at the auth service for two sentinels: JWTs that tell the callout which credential to
  * check. With its sentinel and its own nkey, each side (viewer and manager) opens a connection for that session alone.
  */
-import type { ConnectOptions, Connection } from "../../../shared/broker/connection/connect.ts";
-import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
-import { FrameStream } from "../../../shared/client/streams/frame-stream.ts";
-import { type SessionGrant, ViewerFrame } from "../../../shared/protocol/signed/sessions.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import type { ConnectOptions, Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { delegatedLogin } from "../../../shared/delegation/client/broker-address.ts";
+import { FrameStream } from "../../../shared/delegation/client/frame-stream.ts";
+import { type SessionGrant, ViewerFrame } from "../../../shared/delegation/contract/sessions.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import type { HostApi } from "../host-api.ts";
 import type { Agent } from "../host/agent.ts";
 import type { HostedAgents } from "../host/agents.ts";

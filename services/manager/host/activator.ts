@@ -4,10 +4,10 @@
  *
  * Invariant: while the pools cannot be read, no agent is started or stopped.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import type { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
-import { workerEndpointsOf } from "../../../shared/protocol/pool/subjects.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import type { PoolInfo } from "../../../shared/pools/contract/commands.ts";
+import { workerEndpointsOf } from "../../../shared/pools/contract/subjects.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import type { HostContext } from "./context.ts";

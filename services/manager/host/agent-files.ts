@@ -13,13 +13,13 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import type { Persona } from "../../../shared/agents/persona.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { AgentEnd, AgentInfo, AgentState, LogEntry } from "../../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { AgentEnd, AgentInfo, AgentState, LogEntry } from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { SpawnGoal } from "../../../shared/agents/rows.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { Worktree } from "../workspace/worktree-records.ts";
 
 const MAX_ENDED = 100;

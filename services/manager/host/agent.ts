@@ -1,7 +1,7 @@
 /** The state of one hosted agent. Commands change its record, and `supervisor.ts` makes the processes match it. */
-import { timerDelay } from "../../../shared/async/wait.ts";
-import type { AgentInfo, AgentState } from "../../../shared/protocol/api/manager-shapes.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { timerDelay } from "../../../shared/core/async/wait.ts";
+import type { AgentInfo, AgentState } from "../../../shared/agents/contract/manager-shapes.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { shuttingDownError } from "../errors.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { RunnerStatus } from "../runner/control/protocol.ts";

@@ -1,8 +1,8 @@
 /** The set of agents that this manager hosts: admits new ones, recovers stored ones, and stops them at shutdown. */
 import pLimit from "p-limit";
-import { waitAtMost } from "../../../shared/async/wait.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { AgentRecord, EndedAgent } from "./agent-files.ts";
 import { Agent } from "./agent.ts";

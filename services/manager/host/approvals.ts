@@ -5,8 +5,8 @@
  * 1. Only an explicit approval allows the request. Denial, expiry and errors deny it.
  * 2. The checkpoint's token derives from the request, so a restarted manager finds the same approval and its answer.
  */
-import { checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
+import { checkpointToken } from "../../../shared/checkpoints/client/checkpoints.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { PermissionRequest } from "../runner/control/protocol.ts";
 import type { Agent } from "./agent.ts";

@@ -6,7 +6,7 @@
  * 1. A goal is claimed by one instance permanently, so it starts at most one agent.
  * 2. Every change to a name checks the agent's id, so a late write cannot affect a successor of the same name.
  */
-import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
+import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import {
   type LaunchChange,
   type LaunchRow,
@@ -16,7 +16,7 @@ import {
   changeLaunch,
   changeName,
   launchKey,
-} from "../../../shared/protocol/ledger/agent-rows.ts";
+} from "../../../shared/agents/rows.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 

@@ -1,12 +1,12 @@
 /** What the code that hosts agents depends on. */
 import { join, resolve } from "node:path";
-import type { ConnectOptions } from "../../../shared/broker/connection/connect.ts";
-import type { CheckpointRequest, Checkpoints } from "../../../shared/client/checkpoints/checkpoints.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import type { ApprovalRequest, Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
-import type { Executor } from "../../../shared/protocol/ledger/agent-rows.ts";
-import type { AgentIdentities } from "../../../shared/service/managed-identities.ts";
+import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
+import type { CheckpointRequest, Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import type { ApprovalRequest, Checkpoint } from "../../../shared/checkpoints/contract/shapes.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import type { Executor } from "../../../shared/agents/rows.ts";
+import type { AgentIdentities } from "../../../shared/daemon/managed-identities.ts";
 import { type Catalog, createCatalog } from "../personas/catalog.ts";
 import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";

@@ -1,6 +1,6 @@
 /** Runs a manager's periodic tasks. */
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
 import type { HostContext } from "./context.ts";
 
 export const SAMPLE_MS = pollInterval(5000);

@@ -1,8 +1,8 @@
 /** Implements `host-api.ts` for the agents on this manager. */
-import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/protocol/api/manager-shapes.ts";
-import { channelPattern } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { channelPattern } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";

@@ -1,5 +1,5 @@
 /** Starts, adopts and stops an agent's runner. */
-import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
+import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
 import { writeAccess } from "../runner/files.ts";
 import type { Agent, AgentProcess } from "./agent.ts";

@@ -1,6 +1,6 @@
 /** An agent's restart limits and recent crashes. `supervisor.ts` retires an agent that exceeds the limits (§13.6). */
-import type { Persona } from "../../../shared/agents/persona.ts";
-import type { SpawnArgs } from "../../../shared/protocol/api/manager-shapes.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
+import type { SpawnArgs } from "../../../shared/agents/contract/manager-shapes.ts";
 
 export type RestartPolicy = { readonly maxRestarts: number; readonly windowMs: number };
 /** `launch` numbers the process that crashed. */

@@ -1,11 +1,11 @@
 /** Turns a spawn request into an agent's record. It reserves nothing, so a rejected request leaves nothing behind. */
 import { isAbsolute, resolve } from "node:path";
-import { type Persona, defaultAgentName } from "../../../shared/agents/persona.ts";
-import type { SpawnArgs } from "../../../shared/protocol/api/manager-shapes.ts";
-import { channelPattern } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { newAgentSecret } from "../../../shared/service/managed-identities.ts";
+import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
+import type { SpawnArgs } from "../../../shared/agents/contract/manager-shapes.ts";
+import { channelPattern } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
+import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { directoryInWorkspace, directoryInside } from "../personas/defined.ts";
 import { checkLaunch } from "../runner/control/handle.ts";

@@ -7,11 +7,11 @@
  * 2. An outage of the broker or a daemon never ends an agent.
  * 3. A name is released only after the agent's processes have exited and its logins are denied.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { CotalError, ErrorCode, RETRY_AFTER, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { dashForm } from "../../../shared/protocol/base/principals.ts";
-import { isUnreachable } from "../../../shared/service/wait.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { CotalError, ErrorCode, RETRY_AFTER, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { dashForm } from "../../../shared/core/contract/principals.ts";
+import { isUnreachable } from "../../../shared/daemon/wait.ts";
 import { checkLaunch } from "../runner/control/handle.ts";
 import type { Failure } from "../runner/control/protocol.ts";
 import { readTranscript, shorten } from "../runner/transcript.ts";

@@ -2,9 +2,9 @@
  * Passes the manager's `turn` and `ask` commands to an agent's runner, which stores the result under the turn's id.
  * Also enforces the spawn's `permits`, which limit the number of these turns and the time since the spawn.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
-import { AGENT_USAGE } from "../../../shared/protocol/api/usage.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { AGENT_USAGE } from "../../../shared/agents/contract/usage.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";

@@ -13,7 +13,7 @@ import { execFile } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync, readdirSync, readlinkSync, symlinkSync, unlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { OsUser } from "../runner/control/protocol.ts";
 
 /** The Dockerfile lists the same ids in /etc/passwd. */

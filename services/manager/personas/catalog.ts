@@ -4,13 +4,13 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/persona-file.ts";
-import type { Persona } from "../../../shared/agents/persona.ts";
-import { toPersonaName } from "../../../shared/agents/subagent-fields.ts";
-import { readTextFile } from "../../../shared/files/text.ts";
-import type { LaunchCheck, PersonaInfo } from "../../../shared/protocol/api/manager-shapes.ts";
-import { digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
+import { toPersonaName } from "../../../shared/agents/files/subagent-fields.ts";
+import { readTextFile } from "../../../shared/core/text-file.ts";
+import type { LaunchCheck, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HostState } from "../shared-state.ts";
 import { directoryInWorkspace, parseDefinedPersona } from "./defined.ts";
 import { checkPersona } from "./launch-check.ts";

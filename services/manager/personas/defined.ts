@@ -1,8 +1,8 @@
 /** Personas that clients define. Unlike a file on the host, they must not choose what the manager executes. */
 import { realpathSync, statSync } from "node:fs";
 import { isAbsolute, relative, resolve, sep } from "node:path";
-import { type ParsedPersona, parsePersona } from "../../../shared/agents/persona-file.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { type ParsedPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SharedState } from "../shared-state.ts";
 
 const FILE_ONLY_FIELDS = ["command", "env", "launchOptions", "capabilities", "owner"] as const;

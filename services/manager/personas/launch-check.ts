@@ -1,9 +1,9 @@
 /** Checks, without starting anything, whether a persona's agent could start and reach its model. */
 import { realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Persona, PresetName } from "../../../shared/agents/persona.ts";
-import type { LaunchCheck } from "../../../shared/protocol/api/manager-shapes.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Persona, PresetName } from "../../../shared/agents/files/persona.ts";
+import type { LaunchCheck } from "../../../shared/agents/contract/manager-shapes.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { checkLaunch, isClaudeAlias } from "../runner/command.ts";
 import { agentEnvironment, readSettings } from "../runner/environment.ts";
 import { PROGRAMS, type Program, installCommand } from "../runner/programs.ts";

@@ -1,7 +1,7 @@
 /** Checks whether an agent program has a key or a stored login. It never asks the provider whether that is valid. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { PresetName } from "../../../shared/agents/persona.ts";
+import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { claudeClouds, configPath, readSettings, withClaudeSettings } from "../runner/environment.ts";
 
 /** `unknown` says where else the sign-in may be. */

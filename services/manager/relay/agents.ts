@@ -9,15 +9,10 @@
  * 3. An agent is retired before its name is released, so removing the manager finds all of its agents by their names.
  */
 import { isDeepStrictEqual } from "node:util";
-import { AgentRef, type EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import {
-  type LaunchRow,
-  type NameRow,
-  type SpawnGoal,
-  changeLaunch,
-} from "../../../shared/protocol/ledger/agent-rows.ts";
-import { AUTHORITIES, type AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { AgentRef, type EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type LaunchRow, type NameRow, type SpawnGoal, changeLaunch } from "../../../shared/agents/rows.ts";
+import { AUTHORITIES, type AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import type { RoutingContext } from "../routing/access.ts";
 import { despawnChildren } from "../routing/commands.ts";
 import type { RelayApi, RelayArgs } from "./api.ts";

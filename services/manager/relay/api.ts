@@ -3,14 +3,14 @@
  * owner: that comes from the caller's instance authority.
  */
 import { z } from "zod";
-import { ApprovalRequest, Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/protocol/api/identity-shapes.ts";
-import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { HandleHolder } from "../../../shared/protocol/signed/handles.ts";
-import { SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
+import { ApprovalRequest, Checkpoint } from "../../../shared/checkpoints/contract/shapes.ts";
+import { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
+import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/agents/rows.ts";
+import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
+import { HandleHolder } from "../../../shared/delegation/contract/handles.ts";
+import { SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
 import { PersonasRow } from "../shared-state.ts";
-import { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
+import { PoolInfo } from "../../../shared/pools/contract/commands.ts";
 
 const nothing = z.null();
 const name = AgentRef.shape.actor;

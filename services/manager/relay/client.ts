@@ -2,9 +2,9 @@
  * A remote manager's access to shared state, identities, approvals and attach sessions. The space's own manager gets
  * these from the store and other daemons; a remote manager asks that manager for them with `relay` requests.
  */
-import { retryTransient } from "../../../shared/client/rpc/transient.ts";
-import { Checkpoint } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
+import { Checkpoint } from "../../../shared/checkpoints/contract/shapes.ts";
+import type { NameRow } from "../../../shared/agents/rows.ts";
 import type { SessionGrants } from "../attach/grants.ts";
 import type { HostServices } from "../host/context.ts";
 import type { SharedRow } from "../shared-state.ts";

@@ -3,15 +3,15 @@
  *
  * Invariant: the auth service confirms a remote manager's authority before each relayed operation.
  */
-import { type Checkpoints, checkpointToken } from "../../../shared/client/checkpoints/checkpoints.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { AUTHORITIES } from "../../../shared/protocol/ledger/authority-rows.ts";
-import type { PoolInfo } from "../../../shared/protocol/pool/commands.ts";
-import { workerEndpointsOf } from "../../../shared/protocol/pool/subjects.ts";
-import { REMOTE_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
-import { callerOf } from "../../../shared/protocol/signed/handles.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { createBuckets } from "../../../shared/serve/token-buckets.ts";
+import { type Checkpoints, checkpointToken } from "../../../shared/checkpoints/client/checkpoints.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
+import type { PoolInfo } from "../../../shared/pools/contract/commands.ts";
+import { workerEndpointsOf } from "../../../shared/pools/contract/subjects.ts";
+import { REMOTE_CLUSTER } from "../../../shared/agents/contract/remote.ts";
+import { callerOf } from "../../../shared/delegation/contract/handles.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import type { SessionGrants } from "../attach/grants.ts";
 import { WAIT_MS } from "../host-api.ts";
 import type { RoutingContext } from "../routing/access.ts";

@@ -6,15 +6,19 @@
  * 2. Its private key is generated for each registration and never leaves this process.
  * 3. It registers again only if the space no longer accepts that key, such as after a restore.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { type ConnectOptions, type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { hasAuthorityEnded } from "../../../shared/protocol/ledger/authority-rows.ts";
-import type { Registration, RegistrationStep } from "../../../shared/protocol/remote/authority-contract.ts";
-import { type SigningKey, newKey } from "../../../shared/trust/keys.ts";
-import { renewalInterval } from "../../../shared/trust/lifetimes.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import {
+  type ConnectOptions,
+  type Connection,
+  openConnection,
+} from "../../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
+import type { Registration, RegistrationStep } from "../../../shared/identity/contract/authorities.ts";
+import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
+import { renewalInterval } from "../../../shared/core/keys/lifetimes.ts";
 
 /** Sends one step to the auth service, with the credentials that this kind of manager needs. */
 export type Register = (step: RegistrationStep) => Promise<Registration>;

@@ -3,8 +3,8 @@
  * over IPC, to register it with the space, so it never receives a sign-in token or the operator's credential.
  */
 import { once } from "node:events";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { CotalError, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Register } from "./link.ts";
 import { type RemoteSettings, runRemoteManager } from "./manager.ts";
 import { type ManagerMessage, type RegisterReply, toSentError } from "./messages.ts";

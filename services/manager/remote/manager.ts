@@ -1,11 +1,11 @@
 /** A manager outside the deployment. It has no key of the space, and answers only the space's own managers (§13.1). */
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { EndpointName, Route } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { Registration } from "../../../shared/protocol/remote/authority-contract.ts";
-import { PEER_CLUSTER } from "../../../shared/protocol/remote/remote-contract.ts";
-import { handlersOf, serveEndpoint } from "../../../shared/serve/serve.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { Registration } from "../../../shared/identity/contract/authorities.ts";
+import { PEER_CLUSTER } from "../../../shared/agents/contract/remote.ts";
+import { handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serve.ts";
 import { type HostApi, runHostOperation } from "../host-api.ts";
 import type { HostSettings } from "../host/context.ts";
 import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";

@@ -1,6 +1,6 @@
 /** The messages between `cotal manager` and the manager process that it starts. */
-import type { CotalError } from "../../../shared/protocol/base/errors.ts";
-import type { Registration, RegistrationStep } from "../../../shared/protocol/remote/authority-contract.ts";
+import type { CotalError } from "../../../shared/core/contract/errors.ts";
+import type { Registration, RegistrationStep } from "../../../shared/identity/contract/authorities.ts";
 
 export type SentError = Pick<CotalError, "code" | "message" | "details"> & { readonly next?: string };
 

@@ -8,14 +8,14 @@
  *    only the agents of runs.
  * 3. `not-found` is definite. If the manager that has the name does not answer, the error is `unavailable`.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
-import type { AgentRef } from "../../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import type { AgentRef } from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import type { NameRow } from "../../../shared/agents/rows.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isTransient, noAgentError } from "../errors.ts";
 import type { Found } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";

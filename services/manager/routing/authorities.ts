@@ -1,15 +1,15 @@
 /** Asks the auth service about the authorities of remote managers. */
 import pLimit from "p-limit";
-import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
   type CheckArgs,
-} from "../../../shared/protocol/remote/authority-contract.ts";
+} from "../../../shared/identity/contract/authorities.ts";
 
 export type Authorities = {
   /** Throws unless the remote manager with this instance id and epoch may act now. */

@@ -1,11 +1,11 @@
 /** The handlers of the `manager` endpoint. They authorise the caller, then ask the managers that have the agents. */
-import { isCode } from "../../../shared/broker/errors.ts";
-import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
-import * as shape from "../../../shared/protocol/api/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
+import * as shape from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { isTransient, noAgentError } from "../errors.ts";
 import { type Found, runHostOperation } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";

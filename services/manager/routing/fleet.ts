@@ -3,16 +3,16 @@
  *
  * Invariant: a remote manager is asked only on its owner's behalf or an admin's, and can describe only its own agents.
  */
-import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
-import { resultOf } from "../../../shared/client/rpc/caller.ts";
-import type { RequestTransport } from "../../../shared/client/rpc/transport.ts";
-import { PeerAnswer } from "../../../shared/protocol/api/manager-shapes.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName, Route } from "../../../shared/protocol/endpoint/grammar.ts";
+import { addBuiltinEndpoint, builtinDigests } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { resultOf } from "../../../shared/endpoints/client/caller.ts";
+import type { RequestTransport } from "../../../shared/endpoints/client/transport.ts";
+import { PeerAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type HostApi, type HostArgs, type HostResult, type Operation, WAIT_MS, parseHostResult } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";
-import { MANAGER_CLUSTER } from "../../../shared/protocol/api/manager-contract.ts";
-import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
+import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
+import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import type { SharedState } from "../shared-state.ts";
 
 export type Gathered<T> = {

@@ -2,28 +2,28 @@
  * The actions `spawn`, `turn` and `ask`. Any manager may get a goal, and another one gets it again after a crash, so
  * these handlers keep no state: they repeat an idempotent request to the agent's manager until it has a result.
  */
-import { pause, waitAtMost } from "../../../shared/async/wait.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
   type AgentInfo,
   type AskArgs,
   type CustomSpawnArgs,
   SPAWN_READINESS_MS,
   type TurnArgs,
-} from "../../../shared/protocol/api/manager-shapes.ts";
-import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
+} from "../../../shared/agents/contract/manager-shapes.ts";
+import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import {
   type CotalError,
   ErrorCode,
   Outcome,
   notExecuted,
   toCotalError,
-} from "../../../shared/protocol/base/errors.ts";
-import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
-import type { AuthorityRow } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
-import type { ActionContext } from "../../../shared/serve/handlers.ts";
+} from "../../../shared/core/contract/errors.ts";
+import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
+import type { AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
+import { runActor } from "../../../shared/identity/rows/runs.ts";
+import type { ActionContext } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient } from "../errors.ts";
 import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
 import { agentIdOf, claimLaunch } from "../host/claims.ts";

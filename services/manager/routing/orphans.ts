@@ -4,8 +4,8 @@
  * If a manager crashed between claiming a name and writing the record, the name is released. If a backup was restored
  * without the manager's data directory, the agents are started again with new conversations.
  */
-import { pollInterval } from "../../../shared/async/timings.ts";
-import type { NameRow } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import type { NameRow } from "../../../shared/agents/rows.ts";
 import type { HostedAgents } from "../host/agents.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";

@@ -2,9 +2,9 @@
  * Assigns a job, or a run's worktree, to one manager for good. The assignment is a launch row (`goaleff`) that is
  * already `settled`, so that no agent can be started for it.
  */
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import type { RoutingContext } from "./access.ts";
 
 export type Placed = Omit<SpawnGoal, "args">;

@@ -6,21 +6,21 @@
  * 1. A goal is assigned to one manager, and so is each worktree of a run.
  * 2. A managed agent, or a run that one started, cannot land changes, remove worktrees or use those of other runs.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
   type AdoptArgs,
   Change,
   ExecResult,
   LandResult,
   WORKSPACE_CLUSTER,
-} from "../../../shared/protocol/api/workspace-contract.ts";
-import { canonicalDigest, digestHex } from "../../../shared/protocol/base/canonical.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
-import { isInForce } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
-import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+} from "../../../shared/agents/contract/workspace.ts";
+import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
+import { isInForce } from "../../../shared/identity/rows/authorities.ts";
+import { runActor } from "../../../shared/identity/rows/runs.ts";
+import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient, noWorktreeError } from "../errors.ts";
 import { type HostResult, type JobOutcome, type JobRequest, type Step, worktreeOf } from "../host-api.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";

@@ -1,11 +1,11 @@
 /** Assembles an ACP or terminal agent: its session, driver, tools, queue and scheduler. */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { managedAgent } from "../../../shared/client/auth/managed-agent.ts";
-import { connect } from "../../../shared/client/session/session.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
+import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
+import { connect } from "../../../shared/sdk/session/session.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import { jsonLine } from "../../../shared/mcp/format.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
 import type { Controls, RunnerContext } from "./context.ts";
 import { openAcp } from "./drivers/acp.ts";

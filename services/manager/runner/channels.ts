@@ -1,7 +1,7 @@
 /** An agent's channels: the persona's `subscribe`, changed by the joins and leaves since its spawn. */
-import type { Session } from "../../../shared/client/session/types.ts";
-import { channelPattern } from "../../../shared/protocol/base/channels.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import { channelPattern } from "../../../shared/core/contract/channels.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "./context.ts";
 import { type Store, pushBounded } from "./turns/store.ts";
 

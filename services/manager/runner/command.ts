@@ -1,9 +1,9 @@
 /** Works out an agent program's command line and environment from its persona and preset. */
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
-import { PRESET_NAMES, type Persona, type PresetName } from "../../../shared/agents/persona.ts";
-import { ACCESS_VARIABLE } from "../../../shared/client/auth/managed-agent.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { PRESET_NAMES, type Persona, type PresetName } from "../../../shared/agents/files/persona.ts";
+import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "./environment.ts";
 import { AgentFile, replaceFile, runnerProgram, socketPath } from "./files.ts";

@@ -9,7 +9,7 @@
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
-import { pause } from "../../../shared/async/wait.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
   type ProcessStat,
@@ -19,7 +19,7 @@ import {
   readStat,
   runPs,
   signalProcess,
-} from "../../../shared/daemon/process-identity.ts";
+} from "../../../shared/daemon/process/process-identity.ts";
 import { AgentFile, readJson, readStatus } from "./files.ts";
 
 /** Codex hides variables whose names contain KEY, SECRET or TOKEN from its commands. */

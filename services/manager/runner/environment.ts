@@ -4,8 +4,8 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Persona, PresetName } from "../../../shared/agents/persona.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
+import type { Persona, PresetName } from "../../../shared/agents/files/persona.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Environment } from "./presets/preset.ts";
 import { PROGRAMS } from "./programs.ts";
 

@@ -12,8 +12,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, extname, join, resolve } from "node:path";
-import type { AgentAccess } from "../../../shared/client/auth/managed-agent.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { OsUser, RunnerStatus } from "./control/protocol.ts";
 
 export const AgentFile = {

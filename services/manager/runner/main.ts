@@ -3,9 +3,9 @@
  * and its settings (`RunnerInput`) arrive on standard input, which keeps API keys off the disk.
  */
 import { text } from "node:stream/consumers";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { withTimeout } from "../../../shared/async/wait.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { withTimeout } from "../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Controls, RunnerContext, StopReason } from "./context.ts";
 import { dispatch } from "./control/dispatch.ts";
 import { DEFAULT_TIMINGS, type Failure, type RunnerInput } from "./control/protocol.ts";

@@ -1,5 +1,5 @@
 /** How each kind of agent is started. Presets never edit the user's own settings for an agent. */
-import type { PresetName } from "../../../shared/agents/persona.ts";
+import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { claude } from "./presets/claude.ts";
 import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";

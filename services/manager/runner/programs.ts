@@ -1,6 +1,6 @@
 /** The agent programs that presets start: where each comes from, and what it needs from the manager's environment. */
-import type { PresetName } from "../../../shared/agents/persona.ts";
-import { agentVariableAdvice } from "../../../shared/trust/deployment.ts";
+import type { PresetName } from "../../../shared/agents/files/persona.ts";
+import { agentVariableAdvice } from "../../../shared/core/keys/deployment.ts";
 
 export type Program = {
   /** The executable, unless the persona has a `command`. */

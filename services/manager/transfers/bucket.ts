@@ -1,14 +1,14 @@
 /** Reads and removes the uploads in one manager's transfer bucket, which is a NATS object store (§8). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { subjectCounts } from "../../../shared/broker/streams/subject-counts.ts";
-import { jsApi, objectChunks, objectMeta } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { objectStream, transferBucket, transferObject } from "../../../shared/protocol/base/names.ts";
-import { MAX_TRANSCRIPT_BYTES, UploadPosition } from "../../../shared/protocol/remote/transfer-contract.ts";
-import { type Writer, createWriter } from "../../../shared/broker/storage/write.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
+import { jsApi, objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { objectStream, transferBucket, transferObject } from "../../../shared/core/contract/names.ts";
+import { MAX_TRANSCRIPT_BYTES, UploadPosition } from "../../../shared/agents/contract/transfer.ts";
+import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
 
 /** Bounds the reads that an upload of tiny chunks can cause. */
 const MAX_CHUNKS = 4096;

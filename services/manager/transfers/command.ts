@@ -3,15 +3,15 @@
  * disk. Also removes abandoned uploads. A credential can read only one bucket, so each gets its own connection.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
-import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { TransferCommand } from "../../../shared/grants/commands.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../../../shared/protocol/remote/transfer-contract.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import type { SpaceScope } from "../../../shared/service/scope.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { TransferCommand } from "../../../shared/core/contract/command-names.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../../../shared/agents/contract/transfer.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import type { JoinedSpace } from "../join-space.ts";
 import { resolveManager } from "../routing/remotes.ts";
 import { type RoutingContext, assertAdmin } from "../routing/access.ts";

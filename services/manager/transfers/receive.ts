@@ -5,13 +5,9 @@
  * 1. This code keeps no state, so after a crash any manager can continue.
  * 2. An upload is removed only once it is staged (stored on the receiving manager's disk) or known to be damaged.
  */
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import {
-  CHUNK_BYTES,
-  MAX_TRANSCRIPT_BYTES,
-  type ReceiveAnswer,
-} from "../../../shared/protocol/remote/transfer-contract.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { CHUNK_BYTES, MAX_TRANSCRIPT_BYTES, type ReceiveAnswer } from "../../../shared/agents/contract/transfer.ts";
 import type { HostArgs } from "../host-api.ts";
 import type { Bucket } from "./bucket.ts";
 

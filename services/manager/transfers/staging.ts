@@ -6,9 +6,9 @@
  */
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { LogEntry } from "../../../shared/protocol/api/manager-shapes.ts";
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { LogEntry } from "../../../shared/agents/contract/manager-shapes.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { HostArgs } from "../host-api.ts";
 import { parseOwn } from "../runner/files.ts";
 

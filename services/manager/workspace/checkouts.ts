@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import pLimit from "p-limit";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { type Commands, describeFailure } from "./commands.ts";
 import { type Git, GitError, WORKTREE_FOLDER } from "./git.ts";
 import type { Worktree } from "./worktree-records.ts";

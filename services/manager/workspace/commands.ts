@@ -2,11 +2,11 @@
 import { existsSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import pLimit from "p-limit";
-import type { TeamCommand } from "../../../shared/agents/team-commands.ts";
-import { readTeamCommands } from "../../../shared/agents/team-file.ts";
-import type { ManagerInfo } from "../../../shared/protocol/api/manager-shapes.ts";
-import type { ExecResult } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
+import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
+import type { ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import type { ExecResult } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isOnPath } from "../runner/command.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";

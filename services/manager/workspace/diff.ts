@@ -1,11 +1,6 @@
 /** Commits the work in a worktree, and describes it as a change. */
-import {
-  type Change,
-  GIT_DIFF,
-  type PatchArgs,
-  type PatchPart,
-} from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import { type Change, GIT_DIFF, type PatchArgs, type PatchPart } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Git } from "./git.ts";
 import type { WorktreeRecord } from "./worktree-records.ts";
 import type { Worktrees } from "./worktrees.ts";

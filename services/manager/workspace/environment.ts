@@ -1,5 +1,5 @@
 /** The environment of the processes in a workspace: that of an agent without a preset's variables. */
-import type { Persona } from "../../../shared/agents/persona.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { agentEnvironment } from "../runner/environment.ts";
 
 const PLAIN: Persona = {

@@ -1,5 +1,5 @@
 /** Runs Git in the workspace. Agents can change a repository's settings, so Git gets none of the manager's secrets. */
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type RunProcess } from "./processes.ts";

@@ -7,12 +7,12 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { waitAtMost } from "../../../shared/async/wait.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
-import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { JobOutcome, WAIT_MS } from "../host-api.ts";
 
 /** How long an outcome is stored, and the least time that a restarted manager leaves for its goal to collect it. */

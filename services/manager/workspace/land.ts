@@ -8,11 +8,11 @@
  * 3. A rebase and its check happen in a temporary worktree.
  */
 import { join } from "node:path";
-import { pause } from "../../../shared/async/wait.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import type { ChangeRef, LandArgs, LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import type { ChangeRef, LandArgs, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
 import {
   type Checkout,
   type Tools,

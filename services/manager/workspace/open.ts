@@ -1,7 +1,7 @@
 /** Opens a manager's workspace, with its worktrees, commands and jobs. */
 import { join } from "node:path";
-import { TEAM_FILE } from "../../../shared/agents/team-file.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
+import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
 import type { AgentUsers } from "../host/users.ts";
 import { createCommands } from "./commands.ts";
 import { Git } from "./git.ts";

@@ -1,14 +1,9 @@
 /** Implements the operations of `../host-api.ts` that use this manager's workspace. */
 import { existsSync } from "node:fs";
-import type {
-  ExecArgs,
-  ExecResult,
-  WorktreeInfo,
-  WorktreeRef,
-} from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { UncertainOutcome } from "../../../shared/protocol/journal/goal.ts";
+import type { ExecArgs, ExecResult, WorktreeInfo, WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { noWorktreeError } from "../errors.ts";
 import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
 import type { HostContext } from "../host/context.ts";

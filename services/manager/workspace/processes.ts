@@ -14,11 +14,11 @@ import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import type { Writable } from "node:stream";
 import { z } from "zod";
-import { timerDelay, waitAtMost } from "../../../shared/async/wait.ts";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { ProcessIdentity, identify, waitForProcessExit } from "../../../shared/daemon/process-identity.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { timerDelay, waitAtMost } from "../../../shared/core/async/wait.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { ProcessIdentity, identify, waitForProcessExit } from "../../../shared/daemon/process/process-identity.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { AgentUsers } from "../host/users.ts";
 import { killDescendants, markerOf } from "../runner/descendants.ts";
 import { signalGroup } from "../runner/drivers/child.ts";

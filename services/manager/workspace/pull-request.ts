@@ -1,5 +1,5 @@
 /** Pushes a change and opens a pull request for it with `gh`. Safe to repeat. */
-import type { LandResult } from "../../../shared/protocol/api/workspace-contract.ts";
+import type { LandResult } from "../../../shared/agents/contract/workspace.ts";
 import { withWorktreeList } from "./checkouts.ts";
 import type { Git } from "./git.ts";
 import type { Worktree } from "./worktree-records.ts";

@@ -2,11 +2,11 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import type { Log } from "../../../shared/daemon/log.ts";
-import type { WorktreeRef } from "../../../shared/protocol/api/workspace-contract.ts";
-import { digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import type { WorktreeRef } from "../../../shared/agents/contract/workspace.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 
 export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
 export type Worktree = z.infer<typeof Worktree>;

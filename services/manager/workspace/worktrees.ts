@@ -8,11 +8,11 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, relative } from "node:path";
-import type { Log } from "../../../shared/daemon/log.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import type { RemovedWorktree } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { SpawnGoal } from "../../../shared/protocol/ledger/agent-rows.ts";
+import type { Log } from "../../../shared/daemon/process/log.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import type { RemovedWorktree } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import {
   type Tools,
   addCheckout,

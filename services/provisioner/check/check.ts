@@ -1,11 +1,11 @@
 /** Runs the provisioner's checks for `cotal doctor`. Each finding includes a next step. */
-import { type Drift, streamState, verifyConsumer, verifyStreams } from "../../../shared/broker/streams/ensure.ts";
-import { recordWriterConsumer, spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { isUpgrade } from "../../../shared/broker/streams/upgrade.ts";
-import { protocolFindings } from "../../../shared/protocol/endpoint/protocol-findings.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { registryPage } from "../../../shared/serve/registry.ts";
-import { provisionerRestartCommand } from "../../../shared/trust/deployment.ts";
+import { type Drift, streamState, verifyConsumer, verifyStreams } from "../../../shared/core/broker/streams/ensure.ts";
+import { recordWriterConsumer, spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { isUpgrade } from "../../../shared/core/broker/streams/upgrade.ts";
+import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { registryPage } from "../../../shared/endpoints/server/registry.ts";
+import { provisionerRestartCommand } from "../../../shared/core/keys/deployment.ts";
 import type { SpaceContext } from "../context.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";

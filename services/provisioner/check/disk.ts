@@ -1,7 +1,7 @@
 /** Checks the space's disk quota, and the broker's. When either is used up, the broker rejects every message (§8). */
-import { apiRequest, asObject } from "../../../shared/broker/api.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { apiRequest, asObject } from "../../../shared/core/broker/api.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { error, warning } from "./finding.ts";
 import { hasRoom } from "../retention/reserve.ts";

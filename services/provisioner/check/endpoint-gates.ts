@@ -5,9 +5,9 @@
  * A takeover waits for the old process's credential to expire, so its gate may stay frozen for longer by
  * `lifeSeconds`, the lifetime of that credential.
  */
-import type { HeldEndpointGate } from "../../../shared/ledger/serving/frozen-gates.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import type { HeldEndpointGate } from "../../../shared/identity/server/instances/frozen-gates.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Serving } from "../context.ts";
 import { MAX_FINDINGS, error, warning } from "./finding.ts";
 

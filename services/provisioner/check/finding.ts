@@ -1,6 +1,6 @@
 /** Builds findings: the errors and warnings that `cotal doctor` prints. */
-import type { Drift } from "../../../shared/broker/streams/ensure.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import type { Drift } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 
 export const MAX_FINDINGS = 200;
 

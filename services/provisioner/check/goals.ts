@@ -1,9 +1,9 @@
 /** Finds work that no instance is taking, and age limits that would let a submission run twice (§13.4). */
-import { numberIn } from "../../../shared/broker/api.ts";
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { endpointOfDurable } from "../../../shared/protocol/journal/subjects.ts";
+import { numberIn } from "../../../shared/core/broker/api.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { endpointOfDurable } from "../../../shared/actions/contract/subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import { error, warning } from "./finding.ts";
 

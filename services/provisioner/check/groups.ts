@@ -1,10 +1,10 @@
 /** Checks that every member group has a fan-out writer. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { LEASE_TTL_MS, groupLease, readLease } from "../../../shared/broker/leases/lease.ts";
-import { type Finding, GROUP_CHECK } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { MAX_GROUPS } from "../../../shared/protocol/ledger/member-rows.ts";
+import { LEASE_TTL_MS, groupLease, readLease } from "../../../shared/core/broker/leases/lease.ts";
+import { type Finding, GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
 import type { SpaceContext } from "../context.ts";
-import { readCurrentSettings } from "../commands/groups.ts";
+import { readCurrentSettings } from "../messaging/groups.ts";
 import { error, warning } from "./finding.ts";
 
 /** Retries allow for a service that is starting or taking over. */

@@ -2,16 +2,21 @@
  * Checks each lifecycle that has a read list. Reports durable consumers that are missing, misconfigured or stuck, and
  * gates that are missing or stay frozen.
  */
-import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { type Drift, consumerDrift } from "../../../shared/broker/streams/ensure.ts";
-import { isStartDrift } from "../../../shared/broker/consumers/lifecycle-durables.ts";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
-import { type ConsumerSpec, dlvConsumer, dmConsumer, roleConsumer } from "../../../shared/broker/streams/resources.ts";
-import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { AclRow, GateRow } from "../../../shared/protocol/ledger/rows.ts";
+import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
+import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import {
+  type ConsumerSpec,
+  dlvConsumer,
+  dmConsumer,
+  roleConsumer,
+} from "../../../shared/core/broker/streams/resources.ts";
+import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { AclRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
 import type { GateReader, SpaceContext } from "../context.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import { MAX_FINDINGS, differs, error, warning } from "./finding.ts";
 
 const PAGE = 500;

@@ -1,11 +1,11 @@
 /** Finds pools that no worker is taking items from, and settings under which an item could be lost or run again. */
-import { numberIn } from "../../../shared/broker/api.ts";
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { poolConsumer } from "../../../shared/broker/journal/consumers.ts";
-import { consumerDrift, streamState } from "../../../shared/broker/streams/ensure.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { MAX_ITEM_EXPIRY_MS } from "../../../shared/protocol/contract/documents.ts";
-import { poolOfDurable } from "../../../shared/protocol/pool/subjects.ts";
+import { numberIn } from "../../../shared/core/broker/api.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
+import { consumerDrift, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { MAX_ITEM_EXPIRY_MS } from "../../../shared/endpoints/contract/schema/documents.ts";
+import { poolOfDurable } from "../../../shared/pools/contract/subjects.ts";
 import type { SpaceContext } from "../context.ts";
 import { differs, error, warning } from "./finding.ts";
 

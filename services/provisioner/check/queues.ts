@@ -1,8 +1,8 @@
 /** Finds role queues that have waiting requests and no reader. */
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { apiRequest, objectIn } from "../../../shared/broker/api.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { apiRequest, objectIn } from "../../../shared/core/broker/api.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { warning } from "./finding.ts";
 

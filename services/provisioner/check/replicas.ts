@@ -1,5 +1,5 @@
 /** Names the broker servers whose replicas of the space's streams are missing. */
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { readStreamHealth } from "../stream-health.ts";
 import { warning } from "./finding.ts";

@@ -1,8 +1,8 @@
 /** Suggests a retention once finished work takes up a noticeable amount of space. */
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import { readWorkLimits } from "../../../shared/service/retention.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { readWorkLimits } from "../../../shared/daemon/retention.ts";
 import type { SpaceContext } from "../context.ts";
 import { warning } from "./finding.ts";
 

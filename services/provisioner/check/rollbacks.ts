@@ -1,6 +1,6 @@
 /** Reports streams that lost their newest messages, as happens in a power cut. */
-import { lastRollback } from "../../../shared/broker/storage/rollback.ts";
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { lastRollback } from "../../../shared/core/broker/storage/rollback.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { type SpaceStore, consumedStreams, staleConsumers } from "../rewind/plan.ts";
 import { error, warning } from "./finding.ts";
 

@@ -1,5 +1,5 @@
 /** Finds checkpoints that are still waiting long after their deadline. */
-import type { Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import { createWaitingList } from "../checkpoints/waiting.ts";
 import { warning } from "./finding.ts";

@@ -1,7 +1,7 @@
 /** Handlers of `checkpoint`, for the endpoint that owns a checkpoint, and of `approvals`, for people who answer it. */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { leaderRead } from "../../../shared/broker/storage/leader.ts";
-import { entriesAfter, waitForEntry } from "../../../shared/broker/storage/long-poll.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { leaderRead } from "../../../shared/core/broker/storage/leader.ts";
+import { entriesAfter, waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
 import type {
   ApprovalsAnswer,
   ApprovalsArgs,
@@ -10,16 +10,16 @@ import type {
   CheckpointArgs,
   CheckpointHolder,
   Settlements,
-} from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
-import { CheckpointSpec, settlementFilter } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { assertStorable } from "../../../shared/protocol/records/storable.ts";
+} from "../../../shared/checkpoints/contract/shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import { CheckpointSpec, settlementFilter } from "../../../shared/checkpoints/rows.ts";
+import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import type { SpaceContext } from "../context.ts";
-import { assertCurrentInstance } from "../serving/current-instance.ts";
+import { assertCurrentInstance } from "../endpoints/current-instance.ts";
 import { type ResumeContext, approvalFilter, compileAnswerSchema, isHolder, resumeCheckpoint } from "./resume.ts";
 import {
   type StoredCheckpoint,

@@ -4,7 +4,7 @@
  *
  * Each pass schedules the waiting checkpoints that it has not seen before and expires those whose timer is overdue.
  */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { type CheckpointStore, findCheckpoint, isDamaged, settle } from "./store.ts";
 import type { TimerHooks } from "./telemetry.ts";
 import { arm, disarm } from "./timers.ts";

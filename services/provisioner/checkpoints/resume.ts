@@ -1,23 +1,23 @@
 /** Decides who may answer a checkpoint, validates the answer and records it. */
-import { readTyped } from "../../../shared/broker/storage/typed-rows.ts";
+import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
 import {
   type ApprovalRequest,
   type CheckpointHolder,
   type CheckpointRef,
   CheckpointResponse,
-} from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
-import type { CompiledSchema } from "../../../shared/protocol/contract/compile.ts";
-import { orEmptyObject } from "../../../shared/protocol/contract/precheck.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { type AnswerRow, derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
+} from "../../../shared/checkpoints/contract/shapes.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import type { CompiledSchema } from "../../../shared/endpoints/contract/schema/compile.ts";
+import { orEmptyObject } from "../../../shared/endpoints/contract/schema/precheck.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { type AnswerRow, derivedId } from "../../../shared/checkpoints/rows.ts";
 import type { SpaceContext } from "../context.ts";
 import {
   type CheckpointStore,
@@ -29,7 +29,7 @@ import {
   writeRow,
 } from "./store.ts";
 import { disarm } from "./timers.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 export type Approvers = Pick<ApprovalRequest, "owner" | "approver">;

@@ -3,16 +3,16 @@
  * through the same connection: those for checkpoints, approvals, records and user-owned services.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/broker/consumers/drain.ts";
-import { type ConsumerSpec, timerConsumers } from "../../../shared/broker/consumers/durables.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { STATE_CLUSTER } from "../../../shared/protocol/api/state-contract.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/serve.ts";
-import { type SpaceScope, stopSignal } from "../../../shared/service/scope.ts";
-import { recordCommand } from "../commands/record.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/core/broker/consumers/drain.ts";
+import { type ConsumerSpec, timerConsumers } from "../../../shared/core/broker/consumers/durables.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { STATE_CLUSTER } from "../../../shared/checkpoints/contract/commands.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/serve.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
+import { recordCommand } from "../endpoints/record.ts";
 import type { SpaceContext } from "../context.ts";
 import { type CheckpointContext, approvalsCommand, checkpointCommand } from "./commands.ts";
 import { reconcile } from "./reconciler.ts";

@@ -9,17 +9,17 @@
  * 3. The settlement is then copied to the status. Every read completes that copy if a crash interrupted it.
  */
 import { z } from "zod";
-import { isCode, isConflict } from "../../../shared/broker/errors.ts";
-import { unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { type TypedRow, readTyped } from "../../../shared/broker/storage/typed-rows.ts";
-import { Checkpoint, type CheckpointRef, CheckpointTerms } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { canonicalJson } from "../../../shared/protocol/base/canonical.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { isCode, isConflict } from "../../../shared/core/broker/errors.ts";
+import { unreadableRowError } from "../../../shared/core/broker/storage/json-rows.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { type TypedRow, readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { Checkpoint, type CheckpointRef, CheckpointTerms } from "../../../shared/checkpoints/contract/shapes.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   AnswerRow,
   CheckpointSpec,
@@ -27,7 +27,7 @@ import {
   PrunedCheckpoint,
   Settlement,
   settlementSubject,
-} from "../../../shared/protocol/records/checkpoint-rows.ts";
+} from "../../../shared/checkpoints/rows.ts";
 import type { SpaceContext } from "../context.ts";
 
 export type CheckpointStore = Pick<SpaceContext, "space" | "names" | "store" | "writer" | "now">;

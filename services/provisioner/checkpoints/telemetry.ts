@@ -1,7 +1,7 @@
 /** Metrics and logs for checkpoints and their timers. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import { createLogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import { createLogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { TimerResult } from "./timers.ts";
 
 export type TimerHooks = {

@@ -10,14 +10,14 @@
  *    reconciler repairs.
  * 4. A fire counts only if the broker's scheduler sent it, its generation is current and the deadline has passed.
  */
-import type { PulledMessage } from "../../../shared/broker/consumers/drain.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { leaderGet, leaderLast } from "../../../shared/broker/storage/leader.ts";
-import type { CallingInstance, CheckpointRef } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { Header, hasProvenance } from "../../../shared/protocol/base/headers.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { parsePlaneSubject } from "../../../shared/protocol/endpoint/planes.ts";
-import { TimerMessage, timerSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import type { PulledMessage } from "../../../shared/core/broker/consumers/drain.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import type { CallingInstance, CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
+import { Header, hasProvenance } from "../../../shared/core/contract/headers.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { parsePlaneSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { TimerMessage, timerSubject } from "../../../shared/checkpoints/rows.ts";
 import { type CheckpointStore, type StoredCheckpoint, findCheckpoint, settle, unlessConflict } from "./store.ts";
 
 /**

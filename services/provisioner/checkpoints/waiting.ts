@@ -4,11 +4,11 @@
  * It may be slightly stale, so whoever acts on an entry reads that checkpoint from the stream leader first.
  */
 import pLimit from "p-limit";
-import { type BucketRow, allRows } from "../../../shared/broker/storage/rows.ts";
-import type { CheckpointRef } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { parseRecordKey, recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { CheckpointStatus } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { type BucketRow, allRows } from "../../../shared/core/broker/storage/rows.ts";
+import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { parseRecordKey, recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { CheckpointStatus } from "../../../shared/checkpoints/rows.ts";
 import type { Approvers } from "./resume.ts";
 import type { CheckpointStore } from "./store.ts";
 

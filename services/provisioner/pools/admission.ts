@@ -9,21 +9,21 @@
  * 3. An item can briefly count twice, as reserved and as queued. A rejection is permanent, so it happens only if the
  *    depth alone fills the pool. If reservations fill the rest, the submission is retried.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { batchCalls } from "../../../shared/async/batch-calls.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { parseEntry, readDecision } from "../../../shared/broker/journal/facts.ts";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import type { DecisionFact } from "../../../shared/protocol/journal/facts.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { ReservationsRow } from "../../../shared/protocol/pool/records.ts";
-import { type PoolRef, poolDurable, poolRoute, submissionOfItem } from "../../../shared/protocol/pool/subjects.ts";
-import type { Journal } from "../journal/context.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { batchCalls } from "../../../shared/core/async/batch-calls.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { parseEntry, readDecision } from "../../../shared/actions/server/facts.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import type { DecisionFact } from "../../../shared/actions/contract/facts.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { ReservationsRow } from "../../../shared/pools/rows.ts";
+import { type PoolRef, poolDurable, poolRoute, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
+import type { Journal } from "../actions/context.ts";
 import { Pool } from "./pool.ts";
 import { readDepth } from "./queue.ts";
 

@@ -1,16 +1,16 @@
 /** Scans all pools of a space: for the `pools` command, and periodically to update metrics and expire items. */
-import { type ConsumerState, consumersOf } from "../../../shared/broker/consumers/list.ts";
-import type { StoredEntry } from "../../../shared/broker/storage/leader.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { type ConsumerState, consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   POOLS_CLUSTER,
   type PoolInfo,
   type PoolItemInfo,
   type PoolsArgs,
-} from "../../../shared/protocol/pool/commands.ts";
-import { poolOfDurable, submissionOfItem } from "../../../shared/protocol/pool/subjects.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import type { Journal } from "../journal/context.ts";
+} from "../../../shared/pools/contract/commands.ts";
+import { poolOfDurable, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import type { Journal } from "../actions/context.ts";
 import { EXPIRED, Pool } from "./pool.ts";
 
 /** Per pool, so that a large expired backlog does not delay the rest of a sweep for long. */

@@ -8,13 +8,13 @@
  */
 import type { Msg } from "@nats-io/transport-node";
 import type { LRUCache } from "lru-cache";
-import { shortAckSubject } from "../../../shared/protocol/base/ack-subject.ts";
-import { AckBody, nakBody } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
-import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
-import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/protocol/pool/commands.ts";
-import type { LeaseRow, WorkFact } from "../../../shared/protocol/pool/records.ts";
+import { shortAckSubject } from "../../../shared/core/contract/ack-subject.ts";
+import { AckBody, nakBody } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
+import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
+import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/pools/contract/commands.ts";
+import type { LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
 import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
 
 /** One request of an authorised worker. */

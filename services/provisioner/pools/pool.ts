@@ -7,26 +7,19 @@
  * 2. An item's lease row is written before its result. So if creating the row succeeds, the item has not finished.
  * 3. An item leaves the queue only after its result is stored. A message that was never accepted is not an item.
  */
-import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { poolConsumer } from "../../../shared/broker/journal/consumers.ts";
-import { createFact, parseEntry, readDecision, readFact } from "../../../shared/broker/journal/facts.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import type { PoolSettings } from "../../../shared/protocol/contract/documents.ts";
-import type { AcceptanceFact } from "../../../shared/protocol/journal/facts.ts";
-import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
-import {
-  type ItemOrigin,
-  LeaseRow,
-  PoolItem,
-  WorkFact,
-  encodeItem,
-  originOf,
-} from "../../../shared/protocol/pool/records.ts";
+import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
+import { createFact, parseEntry, readDecision, readFact } from "../../../shared/actions/server/facts.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
+import type { AcceptanceFact } from "../../../shared/actions/contract/facts.ts";
+import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
+import { type ItemOrigin, LeaseRow, PoolItem, WorkFact, encodeItem, originOf } from "../../../shared/pools/rows.ts";
 import {
   ITEM_KEY,
   type PoolRef,
@@ -34,9 +27,9 @@ import {
   poolRoute,
   poolSubjects,
   submissionOfItem,
-} from "../../../shared/protocol/pool/subjects.ts";
-import { type Journal, notify } from "../journal/context.ts";
-import type { RegisteredCommand } from "../journal/contracts.ts";
+} from "../../../shared/pools/contract/subjects.ts";
+import { type Journal, notify } from "../actions/context.ts";
+import type { RegisteredCommand } from "../actions/contracts.ts";
 
 export type StoredLease = { readonly row: LeaseRow; readonly revision: number };
 

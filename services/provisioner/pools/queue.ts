@@ -1,14 +1,14 @@
 /** A pool's consumer on the work queue stream. An item stays unacknowledged until it has a result. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { apiRequest, numberIn, objectIn } from "../../../shared/broker/api.ts";
-import { newInbox } from "../../../shared/broker/connection/inbox.ts";
-import type { ConsumerSpec } from "../../../shared/broker/consumers/durables.ts";
-import { ApiCode, apiNumber } from "../../../shared/broker/errors.ts";
-import { consumerDrift, ensureConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { jsApi, AckBody, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { TakeArgs } from "../../../shared/protocol/pool/commands.ts";
-import { MAX_ITEM_BYTES } from "../../../shared/protocol/pool/records.ts";
+import { apiRequest, numberIn, objectIn } from "../../../shared/core/broker/api.ts";
+import { newInbox } from "../../../shared/core/broker/connection/inbox.ts";
+import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
+import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
+import { consumerDrift, ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import { jsApi, AckBody, parseAck } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { TakeArgs } from "../../../shared/pools/contract/commands.ts";
+import { MAX_ITEM_BYTES } from "../../../shared/pools/rows.ts";
 import { differs } from "../check/finding.ts";
 
 /** Fits the largest item with its subject and headers, and keeps a reply within the broker's `max_payload`. */

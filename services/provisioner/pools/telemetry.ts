@@ -1,6 +1,6 @@
 /** Metrics of work pools. Users choose the names of pools, so they are not labels. */
-import type { Context } from "../../../shared/daemon/lifecycle.ts";
-import type { TerminalState } from "../../../shared/protocol/journal/goal.ts";
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import type { TerminalState } from "../../../shared/actions/contract/goal.ts";
 
 export type PoolHooks = {
   readonly onItemFinished: (state: TerminalState) => void;

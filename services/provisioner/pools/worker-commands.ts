@@ -1,13 +1,13 @@
 /** Answers the reserved commands `lease` and `commit`. Each request checks the worker's current grant. */
 import { LRUCache } from "lru-cache";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import type { EndpointRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
-import { factCaller } from "../../../shared/protocol/journal/facts.ts";
-import { CommitArgs, RenewArgs, type TakeAnswer, TakeArgs } from "../../../shared/protocol/pool/commands.ts";
-import { WorkerCommand, workerCapability } from "../../../shared/protocol/pool/subjects.ts";
-import { readArgs } from "../../../shared/serve/payloads.ts";
-import { type Journal, authorize } from "../journal/context.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { EndpointRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { factCaller } from "../../../shared/actions/contract/facts.ts";
+import { CommitArgs, RenewArgs, type TakeAnswer, TakeArgs } from "../../../shared/pools/contract/commands.ts";
+import { WorkerCommand, workerCapability } from "../../../shared/pools/contract/subjects.ts";
+import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
+import { type Journal, authorize } from "../actions/context.ts";
 import { type WorkerCall, commitResult, grantLease, renewLease } from "./leases.ts";
 import { Pool } from "./pool.ts";
 import { pullItems, readDepth, createAcknowledger } from "./queue.ts";

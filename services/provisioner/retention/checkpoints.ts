@@ -8,19 +8,19 @@
  *    The built-in endpoints use a token only for as long as its run or request lasts.
  */
 import { z } from "zod";
-import { type StoredEntry, leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { removeEntry, removeMatching, removeSubject } from "../../../shared/broker/storage/remove.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import { endpointToken, isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { removeEntry, removeMatching, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { endpointToken, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   type CheckpointSpec,
   CheckpointStatus,
   PrunedCheckpoint,
   settlementSubject,
-} from "../../../shared/protocol/records/checkpoint-rows.ts";
+} from "../../../shared/checkpoints/rows.ts";
 import { type CheckpointStore, writeRow } from "../checkpoints/store.ts";
 
 /** `entry` is the stored `spec`. Returns whether this call pruned the checkpoint. */

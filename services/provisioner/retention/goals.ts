@@ -7,21 +7,21 @@
  * 2. A tombstone is removed only once its caller is retired, and so can never submit again.
  * 3. Nothing of a workflow run is pruned before the run's identity is retired, which is after the run has ended.
  */
-import { pause } from "../../../shared/async/wait.ts";
-import { readEffect, readFact, readGoalDecision, readResult } from "../../../shared/broker/journal/facts.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { removeEntry, removeSubject } from "../../../shared/broker/storage/remove.ts";
-import { closeObligation } from "../../../shared/ledger/lifecycle/submissions.ts";
-import { kvKeyOf } from "../../../shared/protocol/base/broker-subjects.ts";
-import { encodeJson, isObject, parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { readEffect, readFact, readGoalDecision, readResult } from "../../../shared/actions/server/facts.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { removeEntry, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { closeObligation } from "../../../shared/actions/server/submissions.ts";
+import { kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
+import { encodeJson, isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
 import {
   type AcceptanceFact,
   DecisionFact,
   type RejectionFact,
   tombstoneOf,
-} from "../../../shared/protocol/journal/facts.ts";
+} from "../../../shared/actions/contract/facts.ts";
 import {
   type SubmissionRef,
   bindSubject,
@@ -30,14 +30,14 @@ import {
   goalStatusSubject,
   parseDecisionSubject,
   resultSubject,
-} from "../../../shared/protocol/journal/subjects.ts";
-import { LaunchRow } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { parseRecordKey, recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { isRunActor } from "../../../shared/protocol/ledger/run-rows.ts";
-import { WorkFact } from "../../../shared/protocol/pool/records.ts";
-import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/protocol/pool/subjects.ts";
+} from "../../../shared/actions/contract/subjects.ts";
+import { LaunchRow } from "../../../shared/agents/rows.ts";
+import { parseRecordKey, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
+import { WorkFact } from "../../../shared/pools/rows.ts";
+import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
 import { unlessConflict } from "../checkpoints/store.ts";
-import { type Journal, UNPRUNED_MS } from "../journal/context.ts";
+import { type Journal, UNPRUNED_MS } from "../actions/context.ts";
 
 /** Receipts are kept this long whatever the retention (§13.10). */
 const RECEIPT_MS = 90 * 86_400_000;

@@ -3,13 +3,13 @@
  * provisioner deletes this row when one of them finds the store full.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { pause } from "../../../shared/async/wait.ts";
-import { isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
-import { deleteMessage } from "../../../shared/broker/storage/delete.ts";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, leaseKey, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, leaseKey, spaceNames } from "../../../shared/core/contract/names.ts";
 
 /** Below the smallest supported `max_payload`. Starting every daemon takes about a tenth of it. */
 const RESERVE_BYTES = 200 * 1024;

@@ -1,13 +1,13 @@
 /** Stores the limits on work, prunes what has outlived the retention, and prunes what belongs to pruned runs. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
-import { type StoredEntry, leaderEntries } from "../../../shared/broker/storage/leader.ts";
-import { type Page, directPage } from "../../../shared/broker/storage/pages.ts";
-import { removeEntry } from "../../../shared/broker/storage/remove.ts";
-import { isPruned } from "../../../shared/broker/storage/stored-headers.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { type StoredEntry, leaderEntries } from "../../../shared/core/broker/storage/leader.ts";
+import { type Page, directPage } from "../../../shared/core/broker/storage/pages.ts";
+import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
+import { isPruned } from "../../../shared/core/broker/storage/stored-headers.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import {
   NO_WORK_LIMITS,
   type PrunedRun,
@@ -16,24 +16,24 @@ import {
   WORK_LIMITS_KEY,
   WorkLimits,
   type WorkLimitsChange,
-} from "../../../shared/protocol/api/retention-contract.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
-import { samePrincipal } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { EndpointName, isCoreEndpoint } from "../../../shared/protocol/endpoint/names.ts";
-import { factFilter } from "../../../shared/protocol/journal/subjects.ts";
-import { launchFilter } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { CheckpointSpec } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { runRecordKey } from "../../../shared/protocol/run/records.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
-import { readWorkLimits, sweepUntilStopped } from "../../../shared/service/retention.ts";
+} from "../../../shared/spaces/contract/retention.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { samePrincipal } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import { factFilter } from "../../../shared/actions/contract/subjects.ts";
+import { launchFilter } from "../../../shared/agents/rows.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { CheckpointSpec } from "../../../shared/checkpoints/rows.ts";
+import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { readWorkLimits, sweepUntilStopped } from "../../../shared/daemon/retention.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import type { SpaceContext } from "../context.ts";
-import type { Journal } from "../journal/context.ts";
+import type { Journal } from "../actions/context.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";
 import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
 import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";

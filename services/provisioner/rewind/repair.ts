@@ -8,21 +8,21 @@
  *    second, so a repair checks the read list after recreating a consumer, and deletes the consumer if the list is
  *    gone.
  */
-import { apiRequest } from "../../../shared/broker/api.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { dlvConsumer, dmConsumer } from "../../../shared/broker/consumers/durables.ts";
-import { type LeaseHolder, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { changeJson, readJson } from "../../../shared/broker/storage/json-rows.ts";
-import { recordRollback } from "../../../shared/broker/storage/rollback.ts";
-import { allRows } from "../../../shared/broker/storage/rows.ts";
-import { deleteConsumer, ensureConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, leaseKey } from "../../../shared/protocol/base/names.ts";
-import { type Principal, principal } from "../../../shared/protocol/base/principals.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/consumers/durables.ts";
+import { type LeaseHolder, takeLease } from "../../../shared/core/broker/leases/lease.ts";
+import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { recordRollback } from "../../../shared/core/broker/storage/rollback.ts";
+import { allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { deleteConsumer, ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, leaseKey } from "../../../shared/core/contract/names.ts";
+import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { SpaceContext } from "../context.ts";
 import { Rewind, consumedStreams, planRewinds } from "./plan.ts";
 

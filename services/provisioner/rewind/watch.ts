@@ -8,10 +8,10 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { changeJson, readJson } from "../../../shared/broker/storage/json-rows.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { leaseKey } from "../../../shared/protocol/base/names.ts";
-import type { SpaceScope } from "../../../shared/service/scope.ts";
+import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { leaseKey } from "../../../shared/core/contract/names.ts";
+import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { type RepairDeps, repairConsumers } from "./repair.ts";
 
 const Checkpoint = z.object({ validAtMs: z.number() });

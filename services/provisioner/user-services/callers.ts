@@ -4,13 +4,13 @@
  *
  * Invariant: an owner never changes a caller's grant, closes its connections or touches another owner's entries.
  */
-import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { recordFilter, recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { HeadRow } from "../../../shared/protocol/ledger/rows.ts";
-import { type ServiceArgs, type ServiceCaller, isApproved } from "../../../shared/protocol/user-services/contract.ts";
-import { CallerPolicyRow, type Proposal } from "../../../shared/protocol/user-services/rows.ts";
+import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
+import { type ServiceArgs, type ServiceCaller, isApproved } from "../../../shared/user-services/contract.ts";
+import { CallerPolicyRow, type Proposal } from "../../../shared/user-services/rows.ts";
 import { type ServiceContext, readRow, scanRows, withStatuses } from "./store.ts";
 
 type Grants = CallerPolicyRow["grants"];

@@ -6,20 +6,20 @@
  * 1. A service is looked up under the caller's owner, which comes from the request subject. Only the operator sees all.
  * 2. Changing a service's callers or revoking it needs the capability `approve`, like approving it.
  */
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { recordFilter } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   SERVICE_CLUSTER,
   type ServiceAnswer,
   type ServiceArgs,
   isApproved,
-} from "../../../shared/protocol/user-services/contract.ts";
-import { type Proposal, ProposalsRow } from "../../../shared/protocol/user-services/rows.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+} from "../../../shared/user-services/contract.ts";
+import { type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { approvalFilter } from "../checkpoints/resume.ts";
-import { callerView } from "../commands/caller-view.ts";
+import { callerView } from "../endpoints/caller-view.ts";
 import type { SpaceContext } from "../context.ts";
 import { allowCaller, allowedCommands, listCallers, removeAllCallers } from "./callers.ts";
 import { assertMayHost, registerApproved, revokeService } from "./instance.ts";

@@ -3,21 +3,21 @@
  * A proposal asks the owner to let one actor, its `host`, serve an endpoint. The owner answers through a checkpoint.
  */
 import { z } from "zod";
-import type { RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+import type { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import {
   type ServiceArgs,
   type ServiceStatus,
   StagedInstance,
   isApproved,
-} from "../../../shared/protocol/user-services/contract.ts";
-import { type Proposal, SERVICE_FAMILY } from "../../../shared/protocol/user-services/rows.ts";
+} from "../../../shared/user-services/contract.ts";
+import { type Proposal, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import type { Serving } from "../context.ts";
-import { writeStatus } from "../service-records.ts";
-import { registerService, renewService } from "../serving/service.ts";
+import { writeStatus } from "../endpoints/instance-records.ts";
+import { registerService, renewService } from "../endpoints/registration.ts";
 import { hasContract } from "./propose.ts";
 import { type ServiceContext, isSameInstance, proposalsOf, readRow, runStep, statusOf, withdraw } from "./store.ts";
 

@@ -6,24 +6,24 @@
  * 2. Repeating a waiting or approved proposal returns it, so a restarted host needs no new approval.
  * 3. An endpoint and instance name have at most one waiting proposal.
  */
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import { authorityInstanceId } from "../../../shared/ledger/authority/records.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { contractInvalid } from "../../../shared/protocol/contract/limits.ts";
-import { isGoverned } from "../../../shared/protocol/contract/traits.ts";
-import { type Caller, EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { AUTHORITIES } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/protocol/user-services/contract.ts";
-import { type Proposal, ProposalsRow, SERVICE_FAMILY } from "../../../shared/protocol/user-services/rows.ts";
-import { artifactFetcher } from "../artifacts.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { authorityInstanceId } from "../../../shared/identity/server/authority/records.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { generateNonce } from "../../../shared/core/contract/principals.ts";
+import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
+import { isGoverned } from "../../../shared/endpoints/contract/schema/traits.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/user-services/contract.ts";
+import { type Proposal, ProposalsRow, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
+import { artifactFetcher } from "../endpoints/artifacts.ts";
 import { writeRow } from "../checkpoints/store.ts";
-import { specOf } from "../service-records.ts";
-import { assertCustomEndpointName } from "../serving/endpoint-names.ts";
-import { checkGovernanceHead } from "../serving/governance.ts";
-import { enforceRateLimit } from "../serving/service.ts";
-import { readSubmittedContract } from "../serving/submitted-contract.ts";
+import { specOf } from "../endpoints/instance-records.ts";
+import { assertCustomEndpointName } from "../endpoints/endpoint-names.ts";
+import { checkGovernanceHead } from "../endpoints/governance.ts";
+import { enforceRateLimit } from "../endpoints/registration.ts";
+import { readSubmittedContract } from "../endpoints/submitted-contract.ts";
 import { type ServiceContext, isSameInstance, readRow, runStep, statusOf, withStatuses, withdraw } from "./store.ts";
 
 const { maxPerOwner = Infinity } = AUTHORITIES[SERVICE_FAMILY];

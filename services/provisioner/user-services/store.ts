@@ -6,18 +6,18 @@
  * registers or is revoked, and then from its instance authority. No crash can therefore leave it out of date.
  */
 import type { z } from "zod";
-import { allRows } from "../../../shared/broker/storage/rows.ts";
-import { type TypedRow, readTyped } from "../../../shared/broker/storage/typed-rows.ts";
-import { approvalId } from "../../../shared/client/checkpoints/approvals.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import { AuthorityRow, authorityKey } from "../../../shared/protocol/ledger/authority-rows.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
-import type { AuthorityStep, ServiceStatus, StepAnswer } from "../../../shared/protocol/user-services/contract.ts";
-import { type Proposal, ProposalsRow } from "../../../shared/protocol/user-services/rows.ts";
+import { allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { type TypedRow, readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
+import type { AuthorityStep, ServiceStatus, StepAnswer } from "../../../shared/user-services/contract.ts";
+import { type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
 import {
   type CheckpointStore,
   type StoredCheckpoint,

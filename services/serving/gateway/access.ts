@@ -11,10 +11,10 @@ import { type KeyObject, createPublicKey, verify } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
 import { LRUCache } from "lru-cache";
-import { type Principal, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
-import type { Configuration, Policy, Send } from "../../../shared/protocol/serving/records.ts";
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
+import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
+import type { Configuration, Policy, Send } from "../../../shared/serving/rows/records.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
 import { type ActiveActor, type ReadActor, mayUse } from "../actors.ts";
 import type { ServingStore } from "../store.ts";
 

@@ -7,14 +7,14 @@
  * 2. An exhausted quota never refuses a retry, or the first attempts to cancel a pending operation.
  * 3. The end of a wait or a connection has no effect on the operation.
  */
-import { isCode } from "../../../shared/broker/errors.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { decode } from "../../../shared/protocol/serving/codec.ts";
-import type { CommandRequest, Receipt } from "../../../shared/protocol/serving/http-shapes.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
-import { Send } from "../../../shared/protocol/serving/records.ts";
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { receiptOf } from "../../../shared/protocol/serving/views.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { decode } from "../../../shared/serving/contract/codec.ts";
+import type { CommandRequest, Receipt } from "../../../shared/serving/contract/http-shapes.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
+import { Send } from "../../../shared/serving/rows/records.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
+import { receiptOf } from "../../../shared/serving/contract/views.ts";
 import type { Caller } from "./access.ts";
 import type { Realm } from "./realm.ts";
 import { POLL_MS, type Progress, callerCommand, discloseProgress, findInput, readProgress } from "./receipts.ts";

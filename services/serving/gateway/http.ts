@@ -10,20 +10,20 @@ import type { AddressInfo } from "node:net";
 import type { Readable } from "node:stream";
 import Fastify, { type FastifyInstance, type FastifyReply } from "fastify";
 import type { z } from "zod";
-import { waitAtMost } from "../../../shared/async/wait.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import {
   CommandRequest,
   DiscoveryQuery,
   MAX_BODY_BYTES,
   ReadRequest,
   ServingRoute,
-} from "../../../shared/protocol/serving/http-shapes.ts";
-import { ROUTE_PROFILE } from "../../../shared/protocol/serving/records.ts";
-import { type Reason, Refusal, UNSUPPORTED_PROFILES, refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { hasEnded } from "../../../shared/protocol/serving/views.ts";
-import { type HttpServer, httpServer } from "../../../shared/service/http/server.ts";
-import type { TlsFiles } from "../../../shared/service/http/tls.ts";
+} from "../../../shared/serving/contract/http-shapes.ts";
+import { ROUTE_PROFILE } from "../../../shared/serving/rows/records.ts";
+import { type Reason, Refusal, UNSUPPORTED_PROFILES, refuse } from "../../../shared/serving/contract/refusals.ts";
+import { hasEnded } from "../../../shared/serving/contract/views.ts";
+import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.ts";
+import type { TlsFiles } from "../../../shared/daemon/http/tls.ts";
 import { TLS_SOURCE } from "../config.ts";
 import type { GatewayTelemetry } from "../telemetry.ts";
 import { type Exchange, handleCommand } from "./command.ts";

@@ -1,10 +1,10 @@
 /** Starts the gateway according to the settings: its address, port and TLS. */
 import { randomInt } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { wholeNumber } from "../../../shared/daemon/settings.ts";
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
-import type { TlsFiles } from "../../../shared/service/http/tls.ts";
-import { writePrivateInSharedFolder } from "../../../shared/trust/folder.ts";
+import { wholeNumber } from "../../../shared/daemon/process/settings.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import type { TlsFiles } from "../../../shared/daemon/http/tls.ts";
+import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { type ServingSettings, TLS_SOURCE } from "../config.ts";
 import { type Gateway, type GatewayOptions, startGateway } from "./http.ts";
 

@@ -7,9 +7,9 @@
  * Concurrent requests can each pass the check, and so exceed a limit by their number.
  */
 import { LRUCache } from "lru-cache";
-import { directCount, directPage } from "../../../shared/broker/storage/pages.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
-import { NO_ACTIVITY } from "../../../shared/protocol/serving/records.ts";
+import { directCount, directPage } from "../../../shared/core/broker/storage/pages.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
+import { NO_ACTIVITY } from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
 
 export type QuotaLimits = { readonly maxInputs: number; readonly maxBacklog: number };

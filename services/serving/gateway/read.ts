@@ -7,7 +7,7 @@
  * 1. Keys are built from the authenticated principal, so a caller can read only its own records.
  * 2. Permissions are read again after each record, before it or its absence is disclosed.
  */
-import { decode, encode } from "../../../shared/protocol/serving/codec.ts";
+import { decode, encode } from "../../../shared/serving/contract/codec.ts";
 import type {
   Discovery,
   DiscoveryQuery,
@@ -15,8 +15,8 @@ import type {
   OperationStatus,
   ReadRequest,
   Receipt,
-} from "../../../shared/protocol/serving/http-shapes.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
+} from "../../../shared/serving/contract/http-shapes.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
 import {
   DEFINITION,
   MAX_PROOF_LIFETIME_MS,
@@ -24,9 +24,9 @@ import {
   Read,
   SignedSend,
   sha256,
-} from "../../../shared/protocol/serving/records.ts";
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { discoveryOf, dispositionOf, statusOf } from "../../../shared/protocol/serving/views.ts";
+} from "../../../shared/serving/rows/records.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
+import { discoveryOf, dispositionOf, statusOf } from "../../../shared/serving/contract/views.ts";
 import type { Caller } from "./access.ts";
 import type { Exchange } from "./command.ts";
 import type { Realm } from "./realm.ts";

@@ -1,6 +1,6 @@
 /** What a gateway needs to serve one space, which the Serving protocol calls a realm. */
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
-import type { RequestLimits } from "../../../shared/service/config.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
+import type { RequestLimits } from "../../../shared/daemon/config.ts";
 import type { ReadActor } from "../actors.ts";
 import { type WatchOperation, watchCommits } from "../commits.ts";
 import type { ServingStore } from "../store.ts";

@@ -1,10 +1,10 @@
 /** Finds out what became of a signed request, and reports it to a caller who may still read it. */
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import type { Receipt } from "../../../shared/protocol/serving/http-shapes.ts";
-import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
-import type { CommandOf, Operation, Rejection, Send } from "../../../shared/protocol/serving/records.ts";
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { type Stored, dispositionOf, receiptOf, statusOf } from "../../../shared/protocol/serving/views.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import type { Receipt } from "../../../shared/serving/contract/http-shapes.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/serving/rows/keys.ts";
+import type { CommandOf, Operation, Rejection, Send } from "../../../shared/serving/rows/records.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
+import { type Stored, dispositionOf, receiptOf, statusOf } from "../../../shared/serving/contract/views.ts";
 import type { Caller } from "./access.ts";
 import type { Realm } from "./realm.ts";
 

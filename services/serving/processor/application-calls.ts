@@ -3,14 +3,14 @@
  * endpoint (§13.9), so each application gets its own credential and connection, on first use. All have the same
  * contract, so its digests are known without calling `describe`.
  */
-import { pooledRandom } from "../../../shared/client/random.ts";
-import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
-import type { Digests } from "../../../shared/client/rpc/request.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { zodClosure } from "../../../shared/protocol/contract/zod-schema.ts";
-import { APPLICATION_CLUSTER } from "../../../shared/protocol/serving/application-contract.ts";
-import type { joinWithoutKeys } from "../../../shared/service/join.ts";
-import { RECONNECT_FOREVER, type SpaceScope } from "../../../shared/service/scope.ts";
+import { pooledRandom } from "../../../shared/core/random.ts";
+import { type Call, createCaller } from "../../../shared/endpoints/client/caller.ts";
+import type { Digests } from "../../../shared/endpoints/client/request.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { APPLICATION_CLUSTER } from "../../../shared/serving/contract/application-contract.ts";
+import type { joinWithoutKeys } from "../../../shared/daemon/join.ts";
+import { RECONNECT_FOREVER, type SpaceScope } from "../../../shared/daemon/scope.ts";
 
 type Instance = Awaited<ReturnType<typeof joinWithoutKeys>>;
 

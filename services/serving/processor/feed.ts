@@ -6,13 +6,13 @@
  * skips inputs if the broker lost messages.
  */
 import { type Msg, nuid } from "@nats-io/transport-node";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { newInbox } from "../../../shared/broker/connection/inbox.ts";
-import { jsApi, parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { type Input, parseInput } from "../../../shared/protocol/serving/inputs.ts";
-import { originOf } from "../../../shared/protocol/serving/subjects.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { newInbox } from "../../../shared/core/broker/connection/inbox.ts";
+import { jsApi, parseAck } from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { type Input, parseInput } from "../../../shared/serving/contract/inputs.ts";
+import { originOf } from "../../../shared/serving/contract/subjects.ts";
 import type { ServingStore } from "../store.ts";
 
 const HEARTBEAT_MS = 1000;

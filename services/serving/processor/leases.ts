@@ -2,10 +2,10 @@
  * Runs the processor of each service whose lease this process can take. The lease only avoids duplicate work; commits
  * are fenced in `state.ts`. A service that fails is retried at the next scan and does not affect the others.
  */
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { waitAtMost } from "../../../shared/async/wait.ts";
-import { type LeaseHolder, takeLease } from "../../../shared/broker/leases/lease.ts";
-import { renewUntilLost } from "../../../shared/broker/leases/renew.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import { type LeaseHolder, takeLease } from "../../../shared/core/broker/leases/lease.ts";
+import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
 import { type ProcessorOptions, runProcessor } from "./processor.ts";
 
 const SCAN_MS = pollInterval(2000);

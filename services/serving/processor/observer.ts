@@ -2,7 +2,7 @@
  * Appends a timeout to the service's log of inputs when an operation's deadline passes. Replies go to the same log, so
  * its order decides which came first.
  */
-import type { Configuration, Invocation } from "../../../shared/protocol/serving/records.ts";
+import type { Configuration, Invocation } from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
 
 /** Checks the pending operations at an interval, and returns a function that stops it. */

@@ -8,18 +8,18 @@
  * 3. Each process sends a cancellation only once. It is advice to the application, and its failure changes nothing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { ApplicationCommand } from "../../../shared/grants/serving-commands.ts";
-import { type InvocationArgs, InvocationReply } from "../../../shared/protocol/serving/application-contract.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { ApplicationCommand } from "../../../shared/serving/contract/command-names.ts";
+import { type InvocationArgs, InvocationReply } from "../../../shared/serving/contract/application-contract.ts";
 import {
   type Active,
   type Configuration,
   type Invocation,
   MAX_PAYLOAD_BYTES,
   sha256,
-} from "../../../shared/protocol/serving/records.ts";
+} from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
 
 /** An application that dies during a call sends nothing, so a call is repeated after this time. */

@@ -3,9 +3,9 @@
  * replies and timeouts) in order, with one commit for those that arrive together.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import type { Input } from "../../../shared/protocol/serving/inputs.ts";
-import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/protocol/serving/records.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import type { Input } from "../../../shared/serving/contract/inputs.ts";
+import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
 import type { ProcessorTelemetry } from "../telemetry.ts";
 import { feedInputs } from "./feed.ts";

@@ -14,19 +14,19 @@
  * 4. A failed read or write throws and is never recorded as a rejection. The state must then be loaded again.
  */
 import { LRUCache } from "lru-cache";
-import { publishBatch } from "../../../shared/broker/storage/batch.ts";
-import { encode } from "../../../shared/protocol/serving/codec.ts";
-import { type Input, isAdministrative, keysToRead, operationKeyOf } from "../../../shared/protocol/serving/inputs.ts";
-import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
-import { type Proposal, forceTimeout, handleInput } from "../../../shared/protocol/serving/machine.ts";
+import { publishBatch } from "../../../shared/core/broker/storage/batch.ts";
+import { encode } from "../../../shared/serving/contract/codec.ts";
+import { type Input, isAdministrative, keysToRead, operationKeyOf } from "../../../shared/serving/contract/inputs.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/serving/rows/keys.ts";
+import { type Proposal, forceTimeout, handleInput } from "../../../shared/serving/rows/machine.ts";
 import {
   Active,
   type Configuration,
   type Invocation,
   NO_ACTIVITY,
   type RejectionReason,
-} from "../../../shared/protocol/serving/records.ts";
-import type { Stored } from "../../../shared/protocol/serving/views.ts";
+} from "../../../shared/serving/rows/records.ts";
+import type { Stored } from "../../../shared/serving/contract/views.ts";
 import { announceCommit } from "../commits.ts";
 import type { ServingStore } from "../store.ts";
 

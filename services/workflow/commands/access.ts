@@ -3,12 +3,12 @@
  * `approve`, and everyone's if it is an admin or the operator. Access is this narrow because a run's steps can contain
  * anything that its starter can read.
  */
-import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { runNotFound } from "../store/run-table.ts";
 

@@ -1,11 +1,11 @@
 /** Answers, cancels and resumes runs. Each changes stored state, and whichever host drives the run then reacts. */
-import { pause } from "../../../shared/async/wait.ts";
-import { type JournalEntry, foldJournal } from "../../../shared/language/index.ts";
-import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type RunRow, summariseRun } from "../../../shared/protocol/run/rows.ts";
-import type { AnswerArgs, Answered, RunSummary } from "../../../shared/protocol/run/shapes.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
+import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
+import type { AnswerArgs, Answered, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
 import { ignoreRejection } from "../effects/failures.ts";

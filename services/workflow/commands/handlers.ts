@@ -1,7 +1,7 @@
 /** The handlers of the `workflow` endpoint. */
 import pLimit from "p-limit";
-import { WORKFLOW_CLUSTER } from "../../../shared/protocol/run/contract.ts";
-import { type HandlerTable, handlersOf } from "../../../shared/serve/handlers.ts";
+import { WORKFLOW_CLUSTER } from "../../../shared/workflows/contract/commands.ts";
+import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import type { HostContext } from "../context.ts";
 import { answerRun, cancelRun, resumeRun } from "./control.ts";
 import { listRuns, listSteps, showRun } from "./inspect.ts";
@@ -9,8 +9,8 @@ import { migrateRun } from "./migrate.ts";
 import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
-import { pause } from "../../../shared/async/wait.ts";
-import { REMOVAL_MS } from "../../../shared/broker/storage/remove.ts";
+import { pause } from "../../../shared/core/async/wait.ts";
+import { REMOVAL_MS } from "../../../shared/core/broker/storage/remove.ts";
 
 /** Bounds the memory of commands that load a whole journal. Those that change a run are counted separately. */
 const CONCURRENT_JOURNALS = 4;

@@ -1,11 +1,11 @@
 /** Lists runs, and reads a run's result and timeline. Any host can answer, whichever one drives the run. */
 import { z } from "zod";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { type StepView, describeSteps, timelineOf } from "../../../shared/language/index.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import type * as shape from "../../../shared/protocol/run/shapes.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { type StepView, describeSteps, timelineOf } from "../../../shared/workflows/language/index.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { LogRow, OutputRow, type RunRow, summariseRun, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import type * as shape from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun, summariseChain } from "../store/chains.ts";

@@ -7,13 +7,18 @@
  *    run's row, which fails if a host has claimed the run since.
  * 2. The row's `heldUntil` stops hosts from driving the run meanwhile. It expires, so a crash only delays the run.
  */
-import { LanguageError, type MigrationPlan, foldJournal, planMigration } from "../../../shared/language/index.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { runRecordKey } from "../../../shared/protocol/run/records.ts";
-import { type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import type { MigrateArgs, Migrated } from "../../../shared/protocol/run/shapes.ts";
+import {
+  LanguageError,
+  type MigrationPlan,
+  foldJournal,
+  planMigration,
+} from "../../../shared/workflows/language/index.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { derivedId } from "../../../shared/checkpoints/rows.ts";
+import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import type { MigrateArgs, Migrated } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { undeliveredNotices } from "../effects/notices.ts";
 import { readProgram, readRunState } from "../store/programs.ts";

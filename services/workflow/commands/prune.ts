@@ -6,23 +6,23 @@
  *    therefore completed by the next one.
  * 2. The run's idempotency key stays bound, so that repeating its start cannot run it again.
  */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { isCode, isConflict, isStoreFull } from "../../../shared/broker/errors.ts";
-import { removeMatching, removeSubject } from "../../../shared/broker/storage/remove.ts";
-import { type PrunedRun, RetentionCommand } from "../../../shared/protocol/api/retention-contract.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { LaunchRow, launchFilter } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
+import { removeMatching, removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { type PrunedRun, RetentionCommand } from "../../../shared/spaces/contract/retention.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { LaunchRow, launchFilter } from "../../../shared/agents/rows.ts";
 import {
   Admission,
   RUN_RECORD_KINDS,
   admissionKey,
   journalSubject,
   runRecordKey,
-} from "../../../shared/protocol/run/records.ts";
-import { StartRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+} from "../../../shared/workflows/rows/records.ts";
+import { StartRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { chainOf } from "../store/chains.ts";
 import type { FinishedRun } from "../store/run-table.ts";

@@ -1,10 +1,10 @@
 /** Refuses a migration that would change something a second time, unless the caller has accepted that. */
-import type { Orphan, Program, RunState } from "../../../shared/language/index.ts";
-import { type Repeat, findRepeats } from "../../../shared/language/repeats.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { REPEATS_DETAIL, type RepeatedSteps } from "../../../shared/protocol/run/repeats.ts";
-import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import type { Orphan, Program, RunState } from "../../../shared/workflows/language/index.ts";
+import { type Repeat, findRepeats } from "../../../shared/workflows/language/repeats.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { REPEATS_DETAIL, type RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { loadRun } from "../driver/loaded-run.ts";
 

@@ -8,19 +8,19 @@
  */
 import { Cron } from "croner";
 import { z } from "zod";
-import { isConflict, retryOnConflict } from "../../../shared/broker/errors.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { dotForm, parseDotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { splitLanguage } from "../../../shared/protocol/run/language.ts";
-import { ScheduleRow, type Wake, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/protocol/run/shapes.ts";
+import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { splitLanguage } from "../../../shared/workflows/contract/language.ts";
+import { ScheduleRow, type Wake, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { Schedule, type ScheduleDeleteArgs, type ScheduleSetArgs } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { accessOf } from "./access.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
-import { isOverQuota } from "../../../shared/service/retention.ts";
+import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const MAX_PER_OWNER = 100;
 const WRITE_ATTEMPTS = 8;

@@ -12,19 +12,25 @@ import {
   foldJournal,
   planFork,
   resolvePins,
-} from "../../../shared/language/index.ts";
-import { stepNameOf } from "../../../shared/language/library/step-name.ts";
-import { LANGUAGE_VERSION } from "../../../shared/language/pins.ts";
-import type { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
-import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { dotForm, encodeToken } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/grammar.ts";
-import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { splitLanguage } from "../../../shared/protocol/run/language.ts";
-import type { RunSpec } from "../../../shared/protocol/run/records.ts";
-import { type PostsRow, type RunRow, StartRow, summariseRun, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import type { ForkArgs, StartArgs, Started } from "../../../shared/protocol/run/shapes.ts";
+} from "../../../shared/workflows/language/index.ts";
+import { stepNameOf } from "../../../shared/workflows/language/library/step-name.ts";
+import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
+import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm, encodeToken } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { derivedId } from "../../../shared/checkpoints/rows.ts";
+import { splitLanguage } from "../../../shared/workflows/contract/language.ts";
+import type { RunSpec } from "../../../shared/workflows/rows/records.ts";
+import {
+  type PostsRow,
+  type RunRow,
+  StartRow,
+  summariseRun,
+  workflowKey,
+} from "../../../shared/workflows/rows/runs.ts";
+import type { ForkArgs, StartArgs, Started } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
 import { inheritedPosts } from "../effects/post-cursors.ts";

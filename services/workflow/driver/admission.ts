@@ -7,16 +7,16 @@
  * 3. Once a starter is seen to have lost the capability `run`, the run is revoked for good.
  */
 import { z } from "zod";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { covers } from "../../../shared/protocol/base/channels.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { CapabilityName } from "../../../shared/protocol/endpoint/capabilities.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
-import type { RunAdmitArgs } from "../../../shared/protocol/api/identity-shapes.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { Admission, admissionKey } from "../../../shared/protocol/run/records.ts";
-import type { RunRow } from "../../../shared/protocol/run/rows.ts";
-import type { RunLogin } from "../../../shared/service/managed-identities.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { covers } from "../../../shared/core/contract/channels.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunAdmitArgs } from "../../../shared/identity/contract/managed-identities.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { Admission, admissionKey } from "../../../shared/workflows/rows/records.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
+import type { RunLogin } from "../../../shared/daemon/managed-identities.ts";
 import type { HostContext } from "../context.ts";
 import type { Store } from "../store/store.ts";
 

@@ -1,6 +1,6 @@
 /** Ends a run as cancelled. Whichever host drives it then stops its steps and runs its clean-ups. */
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import type { RunEnd, RunRow } from "../../../shared/protocol/run/rows.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { ignoreRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";

@@ -1,11 +1,11 @@
 /** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { dryWalk } from "../../../shared/language/execute.ts";
-import { type JournalEntry, cleanUpFailures, foldJournal, keyOf } from "../../../shared/language/index.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { runRecordKey } from "../../../shared/protocol/run/records.ts";
-import type { RunEnd, RunRow } from "../../../shared/protocol/run/rows.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { dryWalk } from "../../../shared/workflows/language/execute.ts";
+import { type JournalEntry, cleanUpFailures, foldJournal, keyOf } from "../../../shared/workflows/language/index.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import { z } from "zod";
 import { despawnAgents } from "../effects/agents.ts";
 import { reportToParent } from "../effects/children.ts";

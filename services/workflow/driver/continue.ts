@@ -6,8 +6,8 @@
  * 2. The next run takes no step until the previous run's `end` names it. If that run ends in another way, for example
  *    because it was cancelled in between, the next run cancels itself.
  */
-import type { Json } from "../../../shared/protocol/base/canonical.ts";
-import { RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
+import { RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { postsToInherit } from "../effects/post-cursors.ts";
 import { chainOf } from "../store/chains.ts";

@@ -7,13 +7,13 @@
  *    creation after a crash therefore finishes creating the same run.
  */
 import { hash } from "node:crypto";
-import { isConflict, retryOnConflict } from "../../../shared/broker/errors.ts";
-import { type JournalEntry, type Pins, resolvePins } from "../../../shared/language/index.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeToken } from "../../../shared/protocol/base/principals.ts";
-import type { LifecycleRef, RunCeiling } from "../../../shared/protocol/ledger/run-rows.ts";
-import { type RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
-import { type PostsRow, type ProgramRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { type JournalEntry, type Pins, resolvePins } from "../../../shared/workflows/language/index.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeToken } from "../../../shared/core/contract/principals.ts";
+import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/runs.ts";
+import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { type PostsRow, type ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { lastPost } from "../effects/post-cursors.ts";
 import { readJournal } from "../store/journal-reader.ts";

@@ -6,11 +6,11 @@
  * 2. The first `end` written to the row is final. It is written before the cleanup, which any host can repeat.
  * 3. A fault of the host never fails a run. The run is retried with backoff, or paused if retrying cannot help.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import type { JournalEntry } from "../../../shared/language/index.ts";
-import type { Json } from "../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { type RunEnd, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/index.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type RunEnd, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { endIfStopped } from "../effects/children.ts";
 import { RETRY_BACKOFF, runErrorOf } from "../effects/failures.ts";

@@ -5,18 +5,18 @@
  * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts, because a call
  * that is cut off has an unknown outcome.
  */
-import { deferred } from "../../../shared/async/deferred.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
 import {
   type Diagnostic,
   type JournalEntry,
   type RunResult,
   execute,
   foldJournal,
-} from "../../../shared/language/index.ts";
-import type { Json } from "../../../shared/protocol/base/canonical.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { RunEnd, RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
-import type { RunError } from "../../../shared/protocol/run/shapes.ts";
+} from "../../../shared/workflows/language/index.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { RunEnd, RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
+import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
 import { runErrorOf } from "../effects/failures.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";

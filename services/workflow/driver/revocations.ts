@@ -1,6 +1,6 @@
 /** Finds runs whose starter has been revoked. Otherwise a waiting run would notice only when it next wakes. */
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { RunRow } from "../../../shared/protocol/run/rows.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection, runErrorOf } from "../effects/failures.ts";
 import { RunRevoked, checkAdmission, readAdmission, recordRevocation } from "./admission.ts";

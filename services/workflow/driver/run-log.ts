@@ -1,7 +1,7 @@
 /** Keeps the latest lines that a program writes with `log`. They are not journaled, so a crash can lose a few. */
-import type { Host } from "../../../shared/language/index.ts";
-import { LogRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
-import type { RunLogLine } from "../../../shared/protocol/run/shapes.ts";
+import type { Host } from "../../../shared/workflows/language/index.ts";
+import { LogRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import type { RunLogLine } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 
 const MAX_LINES = 100;

@@ -7,12 +7,12 @@
  * 2. Mistaking a host for dead is safe: the journal rejects that host's next append.
  */
 import { NoRespondersError } from "@nats-io/transport-node";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { pause, waitAtMost } from "../../../shared/async/wait.ts";
-import { request } from "../../../shared/broker/connection/requests.ts";
-import { LEASE_TTL_MS } from "../../../shared/broker/leases/lease.ts";
-import { hostPingSubject } from "../../../shared/protocol/run/records.ts";
-import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import { request } from "../../../shared/core/broker/connection/requests.ts";
+import { LEASE_TTL_MS } from "../../../shared/core/broker/leases/lease.ts";
+import { hostPingSubject } from "../../../shared/workflows/rows/records.ts";
+import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { ANY_RUN } from "../store/run-table.ts";
 import { driveRun } from "./drive.ts";

@@ -3,13 +3,13 @@
  * several agents to one channel. The manager performs them.
  */
 import { z } from "zod";
-import { formatPersona } from "../../../shared/agents/persona-file.ts";
-import { PersonaFields } from "../../../shared/agents/persona.ts";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { SLOW_START, checkStart } from "../../../shared/client/agents/slow-start.ts";
-import { Duration } from "../../../shared/language/library/duration.ts";
-import type { EffectRequest, InlinePersona } from "../../../shared/language/types.ts";
+import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
+import { PersonaFields } from "../../../shared/agents/files/persona.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { SLOW_START, checkStart } from "../../../shared/agents/client/slow-start.ts";
+import { Duration } from "../../../shared/workflows/language/library/duration.ts";
+import type { EffectRequest, InlinePersona } from "../../../shared/workflows/language/types.ts";
 import {
   AGENT_FAILURE,
   AgentFailure,
@@ -18,12 +18,12 @@ import {
   CustomSpawnArgs,
   type SpawnArgs,
   TurnResult,
-} from "../../../shared/protocol/api/manager-shapes.ts";
-import { AGENT_USAGE, Usage } from "../../../shared/protocol/api/usage.ts";
-import { canonicalDigest, digestHex, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { concreteChannel, containedIn } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode, badRequest, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+} from "../../../shared/agents/contract/manager-shapes.ts";
+import { AGENT_USAGE, Usage } from "../../../shared/agents/contract/usage.ts";
+import { canonicalDigest, digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { concreteChannel, containedIn } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode, badRequest, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
 import { checkpoint } from "./checkpoint.ts";

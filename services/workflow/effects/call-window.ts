@@ -4,7 +4,7 @@
  *
  * Invariant: a window only delays calls. A run that is loaded again gets a new one, and loses nothing.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 
 /** For an endpoint that is busy although the run has no call in flight there. */
 const PAUSE = { baseMs: 250, capMs: 15_000, jitter: 0.5 };

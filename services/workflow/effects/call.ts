@@ -8,14 +8,18 @@
  * 3. A busy endpoint delays a call until its deadline, and uses none of its attempts.
  */
 import { z } from "zod";
-import { mayRetryCall } from "../../../shared/client/rpc/retry.ts";
-import type { EffectRequest } from "../../../shared/language/types.ts";
-import { CotalError, ErrorCode, Outcome, toCotalError, withOutcome } from "../../../shared/protocol/base/errors.ts";
-import type { Effect as CommandEffect } from "../../../shared/protocol/contract/documents.ts";
-import { DEFAULT_DEADLINE_MS, DeliveryClass, MAX_DEADLINE_MS } from "../../../shared/protocol/endpoint/envelope.ts";
-import { BUSY_DETAIL } from "../../../shared/protocol/endpoint/error-codes.ts";
-import { workflowKey } from "../../../shared/protocol/run/rows.ts";
-import { RunError } from "../../../shared/protocol/run/shapes.ts";
+import { mayRetryCall } from "../../../shared/endpoints/client/retry.ts";
+import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError, withOutcome } from "../../../shared/core/contract/errors.ts";
+import type { Effect as CommandEffect } from "../../../shared/endpoints/contract/schema/documents.ts";
+import {
+  DEFAULT_DEADLINE_MS,
+  DeliveryClass,
+  MAX_DEADLINE_MS,
+} from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { BUSY_DETAIL } from "../../../shared/endpoints/contract/wire/error-codes.ts";
+import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { stepTrace } from "../tracing.ts";
 import { CallWindow } from "./call-window.ts";

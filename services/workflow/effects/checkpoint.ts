@@ -1,16 +1,16 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { enforcedSchema } from "../../../shared/language/index.ts";
-import type { AnswerSchema, EffectRequest } from "../../../shared/language/types.ts";
-import { describeChange } from "../../../shared/protocol/api/change-summary.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
+import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
 import {
   type ApprovalRequest,
   type Checkpoint,
   LATEST_DEADLINE,
   MAX_PROMPT_LENGTH,
-} from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { settlementSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
+} from "../../../shared/checkpoints/contract/shapes.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 
 export const checkpoint: Effect<"checkpoint"> = {

@@ -8,10 +8,10 @@
  */
 import pLimit from "p-limit";
 import type { z } from "zod";
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import { CHILD_LIMITS } from "../../../shared/language/pins.ts";
-import type { EffectRequest } from "../../../shared/language/types.ts";
-import { ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { CHILD_LIMITS } from "../../../shared/workflows/language/pins.ts";
+import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import {
   ChildRow,
   DescendantsRow,
@@ -19,7 +19,7 @@ import {
   type RunRow,
   errorOfEnded,
   workflowKey,
-} from "../../../shared/protocol/run/rows.ts";
+} from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { RunRevoked, assertNotRevoked } from "../driver/admission.ts";
 import { cancelChain } from "../driver/cancel.ts";
@@ -29,7 +29,7 @@ import { chainOf, latestRun } from "../store/chains.ts";
 import { readProgram } from "../store/programs.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep } from "./failures.ts";
-import { isOverQuota } from "../../../shared/service/retention.ts";
+import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const COUNT_ATTEMPTS = 8;
 /** Children that start together would otherwise keep conflicting on the list of descendants. */

@@ -6,13 +6,19 @@
  *    when the run is unloaded from memory.
  * 2. An effect is stopped only after its own request in flight has ended, so that request cannot start it again.
  */
-import { backoffDelay } from "../../../shared/async/backoff.ts";
-import { waitAtMost } from "../../../shared/async/wait.ts";
-import { isInside } from "../../../shared/language/engine/journal.ts";
-import { awaitsTurn } from "../../../shared/language/engine/replies.ts";
-import type { EffectKind, EffectOutcome, EffectRequest, Host, JournalEntry } from "../../../shared/language/types.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import { backoffDelay } from "../../../shared/core/async/backoff.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
+import { isInside } from "../../../shared/workflows/language/engine/journal.ts";
+import { awaitsTurn } from "../../../shared/workflows/language/engine/replies.ts";
+import type {
+  EffectKind,
+  EffectOutcome,
+  EffectRequest,
+  Host,
+  JournalEntry,
+} from "../../../shared/workflows/language/types.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";

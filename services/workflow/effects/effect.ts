@@ -1,7 +1,12 @@
 /** The interface between the dispatcher and each kind of effect. */
-import type { EffectKind, EffectOutcome, EffectRequest, JournalEntry } from "../../../shared/language/types.ts";
-import type { Json } from "../../../shared/protocol/base/canonical.ts";
-import type { RunRow, Wake } from "../../../shared/protocol/run/rows.ts";
+import type {
+  EffectKind,
+  EffectOutcome,
+  EffectRequest,
+  JournalEntry,
+} from "../../../shared/workflows/language/types.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
+import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { LoadedRun } from "../driver/loaded-run.ts";
 
 /** `entries` grows as the journal does. */

@@ -1,9 +1,9 @@
 /** Separates errors that fail a step from faults that the host retries, and converts both for storage. */
-import type { EffectOutcome } from "../../../shared/language/types.ts";
-import { GOAL_DETAIL } from "../../../shared/protocol/api/goal-shapes.ts";
-import { type CotalError, ErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { SubmissionTooLarge } from "../../../shared/protocol/journal/strict-json.ts";
-import type { RunError } from "../../../shared/protocol/run/shapes.ts";
+import type { EffectOutcome } from "../../../shared/workflows/language/types.ts";
+import { GOAL_DETAIL } from "../../../shared/actions/contract/goal-shapes.ts";
+import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { SubmissionTooLarge } from "../../../shared/actions/contract/strict-json.ts";
+import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
 
 export const RETRY_BACKOFF = { baseMs: 200, capMs: 30_000, jitter: 0.5 };
 const MAX_MESSAGE_CHARACTERS = 1000;

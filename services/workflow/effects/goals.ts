@@ -1,9 +1,9 @@
 /** Performs a step as a goal whose id is the step's request id, so that submitting it again changes nothing. */
-import { readDecision, readEffect, readResult } from "../../../shared/broker/journal/facts.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { GoalOutcome } from "../../../shared/protocol/journal/goal.ts";
-import { effectSubject, resultSubject } from "../../../shared/protocol/journal/subjects.ts";
+import { readDecision, readEffect, readResult } from "../../../shared/actions/server/facts.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
+import { effectSubject, resultSubject } from "../../../shared/actions/contract/subjects.ts";
 import { stepTrace } from "../tracing.ts";
 import { type EffectContext, type Progress, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "./failures.ts";

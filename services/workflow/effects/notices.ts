@@ -5,11 +5,11 @@
  * (§14) mirror that for other readers.
  */
 import { z } from "zod";
-import { keyOf, withAncestors } from "../../../shared/language/engine/journal.ts";
-import type { JournalEntry } from "../../../shared/language/types.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { derivedId } from "../../../shared/protocol/records/checkpoint-rows.ts";
-import { runRecordKey } from "../../../shared/protocol/run/records.ts";
+import { keyOf, withAncestors } from "../../../shared/workflows/language/engine/journal.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { derivedId } from "../../../shared/checkpoints/rows.ts";
+import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { type Effect, type EffectContext, succeeded } from "./effect.ts";
 
 /** Further notices wait for the following turn. */

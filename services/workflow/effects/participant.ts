@@ -3,18 +3,18 @@
  * that it holds.
  */
 import { z } from "zod";
-import { readRoster } from "../../../shared/client/presence/roster.ts";
-import { createReads } from "../../../shared/client/rpc/reads.ts";
-import { failure } from "../../../shared/language/engine/outcomes.ts";
-import type { EffectRequest, JournalEntry } from "../../../shared/language/types.ts";
-import { type Checkpoint, LATEST_DEADLINE } from "../../../shared/protocol/api/checkpoint-shapes.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { LIVENESS_WINDOW_MS } from "../../../shared/protocol/chat/presence.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { LifecycleRef } from "../../../shared/protocol/ledger/run-rows.ts";
-import type { RunStep } from "../../../shared/protocol/run/shapes.ts";
+import { readRoster } from "../../../shared/messaging/client/presence/roster.ts";
+import { createReads } from "../../../shared/messaging/client/reads.ts";
+import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
+import type { EffectRequest, JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { type Checkpoint, LATEST_DEADLINE } from "../../../shared/checkpoints/contract/shapes.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { LIVENESS_WINDOW_MS } from "../../../shared/messaging/contract/presence.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { approvalOf, jsonSchemaOf, untilSettled } from "./checkpoint.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { failedStep } from "./failures.ts";

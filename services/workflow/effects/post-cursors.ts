@@ -2,14 +2,14 @@
  * Works out which posts a `wait` may return. Everything here follows from the journal, where each wait records the
  * sequence of the post that it matched, so no other step has to read the chat stream's position.
  */
-import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { type JournalEntry, keyOf } from "../../../shared/language/index.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
-import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { type JournalEntry, keyOf } from "../../../shared/workflows/language/index.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { Store } from "../store/store.ts";
 import type { EffectContext } from "./effect.ts";
 

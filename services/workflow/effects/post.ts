@@ -1,15 +1,15 @@
 /** `cotal.post`: posts to a channel once. The message's id is the step's request id. */
-import { leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { extractMentions } from "../../../shared/client/publish/compose.ts";
-import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson, isObject, parseJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { CotalMessage } from "../../../shared/protocol/chat/message.ts";
-import { text } from "../../../shared/protocol/chat/parts.ts";
+import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
+import { concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson, isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
+import { text } from "../../../shared/messaging/contract/parts.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import type { Store } from "../store/store.ts";
 import { type Effect, succeeded } from "./effect.ts";

@@ -1,8 +1,8 @@
 /** The timeout of a `wait(replied(agent))` in the standard language. The engine ends the wait when a turn finishes. */
-import { type JournalEntry, foldJournal } from "../../../shared/language/index.ts";
-import type { EffectRequest } from "../../../shared/language/types.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
+import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 import { readGoal } from "./goals.ts";
 import { recordedParticipant } from "./participant.ts";

@@ -5,17 +5,17 @@
  * the journal and on stored messages. It is therefore the same whenever, and on whichever host, the run is loaded.
  */
 import { z } from "zod";
-import { type StoredEntry, leaderLast } from "../../../shared/broker/storage/leader.ts";
-import type { EffectRequest } from "../../../shared/language/types.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { concreteChannel } from "../../../shared/protocol/base/channels.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { type CotalMessage, readDelivery } from "../../../shared/protocol/chat/message.ts";
-import { NameRow, nameKey } from "../../../shared/protocol/ledger/agent-rows.ts";
-import { runActor } from "../../../shared/protocol/ledger/run-rows.ts";
-import type { Wake, Watch } from "../../../shared/protocol/run/rows.ts";
+import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { concreteChannel } from "../../../shared/core/contract/channels.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { NameRow, nameKey } from "../../../shared/agents/rows.ts";
+import { runActor } from "../../../shared/identity/rows/runs.ts";
+import type { Wake, Watch } from "../../../shared/workflows/rows/runs.ts";
 import { type ChannelAccess, checkAdmission } from "../driver/admission.ts";
 import { chainOf } from "../store/chains.ts";
 import { nextMatch, textOf } from "../store/watcher.ts";

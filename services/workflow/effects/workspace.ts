@@ -1,10 +1,10 @@
 /** The effects that use a manager's workspace: `exec`, `diff` and `land`. Each is one goal of the manager. */
 import { z } from "zod";
-import type { EffectRequest } from "../../../shared/language/types.ts";
-import { DiffArgs, ExecArgs, LandArgs } from "../../../shared/protocol/api/workspace-contract.ts";
-import { ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { isObject } from "../../../shared/protocol/base/json.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { DiffArgs, ExecArgs, LandArgs } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type Effect, type EffectContext, type Progress, succeeded } from "./effect.ts";
 import { failedStep } from "./failures.ts";
 import { type GoalProgress, advanceGoal, cancelGoal, failedGoal, readGoal } from "./goals.ts";

@@ -8,9 +8,9 @@
  */
 import { deflateSync, inflateSync } from "node:zlib";
 import { z } from "zod";
-import type { JournalEntry } from "../../../shared/language/types.ts";
-import { Activation } from "../../../shared/protocol/run/records.ts";
-import { workflowKey } from "../../../shared/protocol/run/rows.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { Activation } from "../../../shared/workflows/rows/records.ts";
+import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { Store } from "./store.ts";
 
 const CHUNK_BYTES = 128 * 1024;

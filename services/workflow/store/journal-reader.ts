@@ -1,15 +1,15 @@
 /** Reads a run's journal from the journal stream (`wfj`), and checks that no record is missing (§14). */
 import { randomBytes } from "node:crypto";
-import { API_TIMEOUT_MS, apiRequest } from "../../../shared/broker/api.ts";
-import { readOnce } from "../../../shared/broker/consumers/read-once.ts";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import type { JournalEntry } from "../../../shared/language/types.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { isObject, parseJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { Activation, journalSubject, replayConsumer } from "../../../shared/protocol/run/records.ts";
+import { API_TIMEOUT_MS, apiRequest } from "../../../shared/core/broker/api.ts";
+import { readOnce } from "../../../shared/core/broker/consumers/read-once.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { generateNonce } from "../../../shared/core/contract/principals.ts";
+import { Activation, journalSubject, replayConsumer } from "../../../shared/workflows/rows/records.ts";
 import { type Journal, emptyJournal, readChunks } from "./journal-chunks.ts";
 import type { Store } from "./store.ts";
 

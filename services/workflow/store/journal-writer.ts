@@ -5,12 +5,12 @@
  * 1. Every append expects the previous one's sequence, so the first append after another host's takeover fails.
  * 2. Appends are stored one at a time, in order. After one fails or is not acknowledged, all later ones fail.
  */
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import type { Writer } from "../../../shared/broker/storage/write.ts";
-import type { JournalEntry } from "../../../shared/language/types.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Driver, journalSubject, mayActivate } from "../../../shared/protocol/run/records.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Driver, journalSubject, mayActivate } from "../../../shared/workflows/rows/records.ts";
 import { type Journal, writeChunkIfDue } from "./journal-chunks.ts";
 import { damagedJournal, readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";

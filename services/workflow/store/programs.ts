@@ -1,9 +1,9 @@
 /** Reads and compiles the programs of runs. */
 import { LRUCache } from "lru-cache";
-import { type Pins, type Program, type RunState, compile } from "../../../shared/language/index.ts";
-import { type Json, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { RunSpec, runRecordKey } from "../../../shared/protocol/run/records.ts";
-import { ProgramRow, type RunRow, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { type Pins, type Program, type RunState, compile } from "../../../shared/workflows/language/index.ts";
+import { type Json, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";
 

@@ -1,5 +1,5 @@
 /** Limits the runs, finished or not, that one owner has stored. */
-import { type Quota, createQuota, readWorkLimits } from "../../../shared/service/retention.ts";
+import { type Quota, createQuota, readWorkLimits } from "../../../shared/daemon/retention.ts";
 import type { RunTable } from "./run-table.ts";
 import type { Store } from "./store.ts";
 

@@ -7,17 +7,17 @@
 import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import { z } from "zod";
-import { retryOnConflict } from "../../../shared/broker/errors.ts";
-import { allRows } from "../../../shared/broker/storage/rows.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/protocol/run/rows.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { PrunedRow, RunRow, type Watch, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { Store, Stored } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
-import { removeSubject } from "../../../shared/broker/storage/remove.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { withFastPath } from "../../../shared/protocol/base/hot-schema.ts";
-import { bucketStream } from "../../../shared/protocol/base/names.ts";
+import { removeSubject } from "../../../shared/core/broker/storage/remove.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { withFastPath } from "../../../shared/core/contract/hot-schema.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
 
 const UPDATE_ATTEMPTS = 8;
 const PAGE = 500;

@@ -1,15 +1,15 @@
 /** Typed access to the buckets that the workflow host uses. Reads go to the stream leader. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { z } from "zod";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { readJson, unreadableRowError } from "../../../shared/broker/storage/json-rows.ts";
-import { allRows } from "../../../shared/broker/storage/rows.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
-import { encodeJson, parseJson } from "../../../shared/protocol/base/json.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import type { Watch } from "../../../shared/protocol/run/rows.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { readJson, unreadableRowError } from "../../../shared/core/broker/storage/json-rows.ts";
+import { allRows } from "../../../shared/core/broker/storage/rows.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson, parseJson } from "../../../shared/core/contract/json.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import type { Watch } from "../../../shared/workflows/rows/runs.ts";
 
 export type Stored<T> = { readonly value: T; readonly revision: number };
 

@@ -3,10 +3,10 @@
  * write replaces one entry of a row, and can therefore be repeated.
  */
 import { isDeepStrictEqual } from "node:util";
-import { isConflict } from "../../../shared/broker/errors.ts";
-import { type Usage, totalUsage } from "../../../shared/protocol/api/usage.ts";
-import type { RunUsage } from "../../../shared/protocol/run/shapes.ts";
-import { UsageRow, usageKey } from "../../../shared/protocol/run/usage-rows.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
+import { type Usage, totalUsage } from "../../../shared/agents/contract/usage.ts";
+import type { RunUsage } from "../../../shared/workflows/contract/shapes.ts";
+import { UsageRow, usageKey } from "../../../shared/workflows/rows/usage.ts";
 import type { Store } from "./store.ts";
 
 /** With more agents than this, the row would approach the broker's size limit, so the run reports no usage. */

@@ -7,10 +7,10 @@
 import { EventEmitter } from "node:events";
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
 import pLimit from "p-limit";
-import { pollInterval } from "../../../shared/async/timings.ts";
-import { type StoredEntry, leaderNext } from "../../../shared/broker/storage/leader.ts";
-import { type CotalMessage, readDelivery } from "../../../shared/protocol/chat/message.ts";
-import type { Wake, Watch } from "../../../shared/protocol/run/rows.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { type StoredEntry, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
+import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import type { Wake, Watch } from "../../../shared/workflows/rows/runs.ts";
 
 /** A subscriber can see a message before it is stored, so reads are repeated at growing intervals. */
 const FIRST_POLL_MS = 2;

@@ -7,7 +7,7 @@
  */
 import { AckPolicy, type Consumer, type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { type Msg, type NatsConnection, headers } from "@nats-io/transport-node";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 
 export const IN_FLIGHT = 64;
 const TIMEOUT = { timeout: 30_000 };

@@ -4,7 +4,7 @@
  */
 import { fork } from "node:child_process";
 import { join } from "node:path";
-import { leaderNext } from "../../../shared/broker/storage/leader.ts";
+import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
 import { POOL_ENDPOINT, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
 import { startSpace } from "../../support/space.ts";
 import { ask, endChild } from "../child.ts";
@@ -12,7 +12,7 @@ import { type Metric, type Report, benchLine } from "../line.ts";
 import { inTurn } from "../rounds.ts";
 import { fillQueue, repeat } from "./bare.ts";
 import type { Role } from "./process.ts";
-import { endpointToken } from "../../../shared/protocol/endpoint/names.ts";
+import { endpointToken } from "../../../shared/endpoints/contract/wire/names.ts";
 
 const SIZES = { rounds: 5, items: 3840, backlog: 4000, submissions: 1500 };
 const TEXT = "x".repeat(128);

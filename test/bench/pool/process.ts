@@ -1,7 +1,7 @@
 /** A worker of the `pool` benchmark, or the baseline's owner. Exits with its parent. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { type Session, connect } from "../../../shared/client/index.ts";
-import { startWorker } from "../../../shared/endpoint/index.ts";
+import { type Session, connect } from "../../../shared/sdk/index.ts";
+import { startWorker } from "../../../shared/sdk/endpoint/index.ts";
 import { POOL_ENDPOINT, staticLogin, textPool } from "../../support/pool-endpoint.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
 import { answerParent } from "../child.ts";

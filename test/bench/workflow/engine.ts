@@ -1,5 +1,5 @@
 /** What the `workflow` benchmark needs from each side, and the measurements that it makes on both. */
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { median } from "../line.ts";
 
 export type Engine = {

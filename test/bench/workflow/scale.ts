@@ -1,9 +1,9 @@
 /** `workflow-replay`: replay time by journal length. `workflow-memory`: the host with many sleeping runs. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { signedIn } from "../../../cli/signed-in.ts";
-import { mapConcurrent } from "../../../shared/async/map-concurrent.ts";
-import { connect } from "../../../shared/client/index.ts";
-import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { connect } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { startPlane, withDaemons } from "../../support/cli.ts";
 import { until } from "../../support/until.ts";
 import { type Metric, type Report, benchLine } from "../line.ts";

@@ -1,6 +1,6 @@
 /** The service that Cotal's runs call, in a process of its own. */
 import { signedIn } from "../../../cli/signed-in.ts";
-import { defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/endpoint/index.ts";
+import { defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
 import { answerParent } from "../child.ts";
 import { RESULT } from "./engine.ts";
 

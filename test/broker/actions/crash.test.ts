@@ -1,6 +1,6 @@
 /** Goals across the failure of the broker and the provisioner. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../../shared/async/deferred.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
 import { type Job, jobsEndpoint } from "../../support/jobs-endpoint.ts";
 import { expectRecoveryFromEveryCrash } from "../../support/journal-crashes.ts";
 import { expectSettled, runJournal } from "../../support/journal-rig.ts";

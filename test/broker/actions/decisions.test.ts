@@ -1,23 +1,23 @@
 /** The canonicalizer's decisions on submissions from clients other than the SDK, and the fencing of executors. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { decide } from "../../../services/provisioner/journal/decide.ts";
-import { handleWork } from "../../../services/provisioner/journal/executors.ts";
-import { writeStatus } from "../../../services/provisioner/service-records.ts";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import { readDecision, readEffect } from "../../../shared/broker/journal/facts.ts";
-import { changeJson } from "../../../shared/broker/storage/json-rows.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { deleteConsumer, streamState } from "../../../shared/broker/streams/ensure.ts";
-import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
-import { CheckAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { effectsDurable, decisionSubject } from "../../../shared/protocol/journal/subjects.ts";
-import { AclRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { decide } from "../../../services/provisioner/actions/decide.ts";
+import { handleWork } from "../../../services/provisioner/actions/executors.ts";
+import { writeStatus } from "../../../services/provisioner/endpoints/instance-records.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { readDecision, readEffect } from "../../../shared/actions/server/facts.ts";
+import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { deleteConsumer, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { digestOf } from "../../../shared/core/contract/canonical.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { effectsDurable, decisionSubject } from "../../../shared/actions/contract/subjects.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import {
   type Job,
   type JobsEndpoint,
@@ -32,7 +32,7 @@ import { expectQuarantined } from "../../support/malformed-submissions.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
 
 const names = spaceNames("main");
 let space: TestSpace;

@@ -1,12 +1,12 @@
 /** Actions through the public API: results, progress, cancellation, checkpoints and recovery. */
 import { afterAll, beforeAll, describe, test } from "vitest";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
-import { type Goal, connect } from "../../../shared/client/index.ts";
-import { CotalError, UncertainOutcome, z } from "../../../shared/endpoint/index.ts";
-import { GOAL_DETAIL } from "../../../shared/protocol/api/goal-shapes.ts";
-import { MAX_GOAL_BYTES } from "../../../shared/protocol/journal/goal.ts";
-import { noticeFilter, progressGrant, submitterOf } from "../../../shared/protocol/journal/subjects.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { type Goal, connect } from "../../../shared/sdk/index.ts";
+import { CotalError, UncertainOutcome, z } from "../../../shared/sdk/endpoint/index.ts";
+import { GOAL_DETAIL } from "../../../shared/actions/contract/goal-shapes.ts";
+import { MAX_GOAL_BYTES } from "../../../shared/actions/contract/goal.ts";
+import { noticeFilter, progressGrant, submitterOf } from "../../../shared/actions/contract/subjects.ts";
 import { type Job, type JobsEndpoint, aborted, collect, echo, jobsEndpoint } from "../../support/jobs-endpoint.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

@@ -1,4 +1,4 @@
-/** The broker's auth callout behaviour that `shared/trust/callout.ts` relies on. */
+/** The broker's auth callout behaviour that `shared/identity/keys/callout.ts` relies on. */
 import { randomBytes } from "node:crypto";
 import {
   AuthorizationError,
@@ -9,18 +9,18 @@ import {
   tokenAuthenticator,
 } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import type { CredentialProvider } from "../../../shared/broker/connection/credential-provider.ts";
-import { compareVersions } from "../../../shared/broker/connection/minimum-version.ts";
-import { NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
-import { Account } from "../../../shared/grants/row.ts";
-import { generateLifecycleUid, generateNonce, principal } from "../../../shared/protocol/base/principals.ts";
-import { type CalloutRequest, allowResponse, denyResponse } from "../../../shared/trust/callout.ts";
-import { mintUser } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
-import { signedJwt } from "../../../shared/trust/nats-jwt.ts";
-import { sentinelUser } from "../../../shared/trust/sentinel.ts";
-import { newCurveKey } from "../../../shared/trust/xkey.ts";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import type { CredentialProvider } from "../../../shared/core/broker/connection/credential-provider.ts";
+import { compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
+import { Account } from "../../../shared/core/contract/permission-row.ts";
+import { generateLifecycleUid, generateNonce, principal } from "../../../shared/core/contract/principals.ts";
+import { type CalloutRequest, allowResponse, denyResponse } from "../../../shared/identity/keys/callout.ts";
+import { mintUser } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
+import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
+import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
+import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { type CalloutBroker, type CalloutSpace, startCalloutBroker } from "../../support/callout-broker.ts";
 import {
   type Answer,

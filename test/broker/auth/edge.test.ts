@@ -18,16 +18,16 @@ import {
   serveCallout,
 } from "../../../services/auth/edge/callout.ts";
 import { DenialReason } from "../../../services/auth/edge/denials.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { sys } from "../../../shared/protocol/base/broker-subjects.ts";
-import { Header } from "../../../shared/protocol/base/headers.ts";
-import { connId, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { Face, View } from "../../../shared/protocol/endpoint/views.ts";
-import { type BearerClaims, signBearer, verifyBearer } from "../../../shared/trust/bearer.ts";
-import { keyFromSeed, newKey } from "../../../shared/trust/keys.ts";
-import { signedJwt } from "../../../shared/trust/nats-jwt.ts";
-import { newCurveKey } from "../../../shared/trust/xkey.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { connId, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { Face, View } from "../../../shared/endpoints/contract/wire/views.ts";
+import { type BearerClaims, signBearer, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
+import { keyFromSeed, newKey } from "../../../shared/core/keys/keys.ts";
+import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
+import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { type CalloutBroker, startCalloutBroker } from "../../support/callout-broker.ts";
 import { type EdgeRig, type EdgeRigOptions, bearerOf, edgeRig } from "../../support/edge-rig.ts";
 import { startBroker } from "../../support/nats-server.ts";

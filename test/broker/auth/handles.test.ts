@@ -5,9 +5,9 @@ import { execa } from "execa";
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { type Session, connect } from "../../../shared/client/index.ts";
-import { delegatedLogin } from "../../../shared/client/session/broker-address.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Session, connect } from "../../../shared/sdk/index.ts";
+import { delegatedLogin } from "../../../shared/delegation/client/broker-address.ts";
 import {
   type LendOptions,
   anchorsOf,
@@ -16,12 +16,12 @@ import {
   keyFromSeed,
   refusalReason,
   signArtifact,
-} from "../../../shared/client/signing/index.ts";
-import { watchEvents } from "../../../shared/client/watch/watch.ts";
-import { type Host, defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/endpoint/index.ts";
-import { RedeemAnswer } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { parseChain } from "../../../shared/protocol/signed/handles.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/delegation/client/index.ts";
+import { watchEvents } from "../../../shared/endpoints/client/watch.ts";
+import { type Host, defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
+import { RedeemAnswer } from "../../../shared/delegation/contract/commands.ts";
+import { parseChain } from "../../../shared/delegation/contract/handles.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type TestPlane, startPlane } from "../../support/cli.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "../../support/handle-grants.ts";
 import { collect } from "../../support/managed-space.ts";

@@ -8,20 +8,25 @@ import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { type ClaimState, type ClaimConnections, maintainClaim } from "../../../services/auth/plane/claim.ts";
 import { GONE, LIVE, connectionLiveness, tupleOf } from "../../../services/auth/plane/liveness.ts";
 import type { PlaneDeps } from "../../../services/auth/plane/dependencies.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { verifyConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { leaderLast, rowPage } from "../../../shared/broker/storage/reads.ts";
-import { type ConsumerSpec, dlvConsumer, dmConsumer, roleConsumer } from "../../../shared/broker/streams/resources.ts";
-import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../../shared/broker/storage/write.ts";
-import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, dmDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { ActorRow, PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { CredentialRow, GateRow, HeadRow, UidRow } from "../../../shared/protocol/ledger/rows.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { verifyConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import { leaderLast, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import {
+  type ConsumerSpec,
+  dlvConsumer,
+  dmConsumer,
+  roleConsumer,
+} from "../../../shared/core/broker/streams/resources.ts";
+import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
+import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, dmDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { ActorRow, PlaneRow } from "../../../shared/identity/rows/actors.ts";
+import { CredentialRow, GateRow, HeadRow, UidRow } from "../../../shared/identity/rows/ledger.ts";
 import { eventually } from "../../support/cli.ts";
 import { openPlane } from "../../support/open-plane.ts";
 import { EVERYTHING, OWNER, CHECK_RESULTS, SIGN_IN } from "../../support/plane-dependencies.ts";

@@ -4,15 +4,15 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
   createConnectionCheck,
   scanPrincipalConnections,
-} from "../../../shared/broker/cluster/principal-connections.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { dmDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Principal, principal } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { ActorAnswer } from "../../../shared/protocol/api/auth-shapes.ts";
-import type { ExchangeAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+} from "../../../shared/core/broker/cluster/principal-connections.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { dmDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Principal, principal } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { ActorAnswer } from "../../../shared/identity/contract/shapes.ts";
+import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { eventually } from "../../support/cli.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";

@@ -1,15 +1,15 @@
 /** The auth service process: sign-in, grants and crash recovery. */
 import { type NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { leaderLast, rowPage } from "../../../shared/broker/storage/reads.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { ActorAnswer, ActorListAnswer, ActorRevokeAnswer } from "../../../shared/protocol/api/auth-shapes.ts";
-import { DevToken, type ExchangeAnswer, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { NatkeyRow, PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { CredentialRow } from "../../../shared/protocol/ledger/rows.ts";
-import { connect as connectAs, openChatSession } from "../../../shared/client/index.ts";
+import { leaderLast, rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { ActorAnswer, ActorListAnswer, ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
+import { DevToken, type ExchangeAnswer, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { NatkeyRow, PlaneRow } from "../../../shared/identity/rows/actors.ts";
+import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
+import { connect as connectAs, openChatSession } from "../../../shared/sdk/index.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { eventually } from "../../support/cli.ts";
 import { failure } from "../../support/refusal.ts";

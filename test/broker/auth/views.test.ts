@@ -2,22 +2,22 @@
 import { createHash, randomBytes } from "node:crypto";
 import { type NatsConnection, NoRespondersError, RequestError } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams, streamState, deleteConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
-import { transferStream } from "../../../shared/broker/streams/resources.ts";
-import { createCaller } from "../../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { requestBearer } from "../../../shared/client/auth/exchange.ts";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams, streamState, deleteConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { transferStream } from "../../../shared/core/broker/streams/resources.ts";
+import { createCaller } from "../../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { requestBearer } from "../../../shared/identity/client/exchange.ts";
 import {
   type AgentCredentials,
   type Identity,
   type UserCredentials,
   identityConnectOptions,
-} from "../../../shared/client/auth/identity.ts";
-import { type DmReaderOptions, type Session, connect, openDmReader } from "../../../shared/client/index.ts";
-import { openIdentity } from "../../../shared/client/auth/user-identity.ts";
-import { jsApi, kvKey, objectChunks, objectMeta } from "../../../shared/protocol/base/broker-subjects.ts";
+} from "../../../shared/identity/client/identity.ts";
+import { type DmReaderOptions, type Session, connect, openDmReader } from "../../../shared/sdk/index.ts";
+import { openIdentity } from "../../../shared/identity/client/user-identity.ts";
+import { jsApi, kvKey, objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
 import {
   dlvDurable,
   dmDurable,
@@ -25,14 +25,14 @@ import {
   spaceNames,
   transferBucket,
   transferObject,
-} from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { type AskedView, ExchangeAnswer, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { PurgeAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { HistoryAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+} from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { type AskedView, ExchangeAnswer, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { PurgeAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { daemonCredential, freshHolder, frontRoot } from "../../support/holders.ts";
 import { type Probe, createProber, tap } from "../../support/probe.ts";

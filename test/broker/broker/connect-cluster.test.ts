@@ -8,8 +8,8 @@ import {
   type ConnectOptions,
   type ConnectionStatus,
   openConnection,
-} from "../../../shared/broker/connection/connect.ts";
-import type { Connection } from "../../../shared/broker/connection/connection.ts";
+} from "../../../shared/core/broker/connection/connect.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connection.ts";
 import { type TestBroker, freePort, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { until } from "../../support/until.ts";

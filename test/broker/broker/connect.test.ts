@@ -9,7 +9,7 @@ import {
   type Connection,
   type ConnectionStatus,
   openConnection,
-} from "../../../shared/broker/connection/connect.ts";
+} from "../../../shared/core/broker/connection/connect.ts";
 import { type TestBroker, freePort, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 

@@ -1,12 +1,12 @@
 /** The consumer state that delivery status reads, and its ambiguities (§8). */
 import { type Msg, type NatsConnection, connect, createInbox } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type DurableState, durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { ensureConsumer, ensureStreams } from "../../../shared/broker/streams/ensure.ts";
-import { dlvConsumer, dmConsumer } from "../../../shared/broker/consumers/durables.ts";
-import { setHistoryLimits } from "../../../shared/broker/streams/limits.ts";
-import { leaderGet } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
+import { type DurableState, durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { ensureConsumer, ensureStreams } from "../../../shared/core/broker/streams/ensure.ts";
+import { dlvConsumer, dmConsumer } from "../../../shared/core/broker/consumers/durables.ts";
+import { setHistoryLimits } from "../../../shared/core/broker/streams/limits.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";

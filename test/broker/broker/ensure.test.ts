@@ -1,6 +1,6 @@
 /** Idempotent creation of streams and durables, and drift detection. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import {
   deleteConsumer,
   ensureConsumer,
@@ -8,15 +8,15 @@ import {
   streamState,
   verifyConsumer,
   verifyStreams,
-} from "../../../shared/broker/streams/ensure.ts";
+} from "../../../shared/core/broker/streams/ensure.ts";
 import {
   type StreamSpec,
   dlvConsumer,
   dmConsumer,
   roleConsumer,
   spaceStreams,
-} from "../../../shared/broker/streams/resources.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
+} from "../../../shared/core/broker/streams/resources.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";

@@ -1,17 +1,17 @@
 /** Leases on a real broker, with a fake clock. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams } from "../../../shared/broker/streams/ensure.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams } from "../../../shared/core/broker/streams/ensure.ts";
 import {
   type HeldLease,
   LEASE_TTL_MS,
   type TakeResult,
   readLease,
   takeLease,
-} from "../../../shared/broker/leases/lease.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
+} from "../../../shared/core/broker/leases/lease.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { ownBroker } from "../../support/own-broker.ts";
 import { failure } from "../../support/refusal.ts";

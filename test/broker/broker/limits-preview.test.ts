@@ -2,9 +2,9 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createCopyLimitReader } from "../../../services/delivery/fanout/limit.ts";
-import { previewLimits } from "../../../shared/broker/streams/limits-preview.ts";
-import { dlvDurable } from "../../../shared/protocol/base/names.ts";
-import { LimitsPreviewAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { previewLimits } from "../../../shared/core/broker/streams/limits-preview.ts";
+import { dlvDurable } from "../../../shared/core/contract/names.ts";
+import { LimitsPreviewAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { failure } from "../../support/refusal.ts";
 import type { Sessions } from "../../support/sessions.ts";

@@ -1,10 +1,10 @@
 /** History limits (§8) on a real broker: bounds, refusals, and what a change removes. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams, streamState } from "../../../shared/broker/streams/ensure.ts";
-import { historyLimits, setHistoryLimits } from "../../../shared/broker/streams/limits.ts";
-import { directPage } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { historyLimits, setHistoryLimits } from "../../../shared/core/broker/streams/limits.ts";
+import { directPage } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";

@@ -2,8 +2,8 @@
 import { connect as dial } from "node:net";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams } from "../../../shared/broker/streams/ensure.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams } from "../../../shared/core/broker/streams/ensure.ts";
 import {
   type Page,
   allRows,
@@ -11,9 +11,9 @@ import {
   leaderGet,
   leaderLast,
   rowPage,
-} from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { hasProvenance } from "../../../shared/protocol/base/headers.ts";
+} from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { hasProvenance } from "../../../shared/core/contract/headers.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { ownBroker } from "../../support/own-broker.ts";
 import { failure } from "../../support/refusal.ts";

@@ -1,10 +1,10 @@
 /** Recreating a stream for a restore. */
 import { expect, onTestFinished, test } from "vitest";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import { recreateStream } from "../../../shared/broker/streams/recreate.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { recreateStream } from "../../../shared/core/broker/streams/recreate.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { startBroker } from "../../support/nats-server.ts";
 
 async function* messages() {

@@ -10,7 +10,7 @@ import {
   headers,
 } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { enableFastRequests, request } from "../../../shared/broker/connection/requests.ts";
+import { enableFastRequests, request } from "../../../shared/core/broker/connection/requests.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 
 let broker: TestBroker;

@@ -1,14 +1,14 @@
 /** An older ledger store is upgraded in place with its rows. Any other drift is rejected. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { describe, expect, test } from "vitest";
-import { streamState, verifyStreams } from "../../../shared/broker/streams/ensure.ts";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { isUpgrade } from "../../../shared/broker/streams/upgrade.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { ActorListAnswer } from "../../../shared/protocol/api/auth-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { streamState, verifyStreams } from "../../../shared/core/broker/streams/ensure.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { isUpgrade } from "../../../shared/core/broker/streams/upgrade.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { ActorListAnswer } from "../../../shared/identity/contract/shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { startAuthService } from "../../support/auth-service.ts";
 import { startSpace } from "../../support/space.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";

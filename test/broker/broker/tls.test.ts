@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { PeerCertificate } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
-import { type ConnectOptions, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { checkDialedAddress } from "../../../shared/broker/connection/tls.ts";
+import { type ConnectOptions, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { checkDialedAddress } from "../../../shared/core/broker/connection/tls.ts";
 import { newAuthority } from "../../support/certificates.ts";
 import { type BrokerOptions, startBroker } from "../../support/nats-server.ts";
 

@@ -1,13 +1,13 @@
 /** Durable writes, atomic batches and crash injection on a real broker. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type BatchMessage, publishBatch, stageBatch } from "../../../shared/broker/storage/batch.ts";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams, streamState } from "../../../shared/broker/streams/ensure.ts";
-import { apiNumber, isUnknownOutcome } from "../../../shared/broker/errors.ts";
-import { leaderGet, leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../../shared/broker/storage/write.ts";
+import { type BatchMessage, publishBatch, stageBatch } from "../../../shared/core/broker/storage/batch.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { apiNumber, isUnknownOutcome } from "../../../shared/core/broker/errors.ts";
+import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { type WriteCrashPoint, SimulatedCrash, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { crashUntilComplete } from "../../support/crash.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { ownBroker } from "../../support/own-broker.ts";

@@ -1,12 +1,12 @@
 /** Checkpoints and approvals through the SDK, with ordinary credentials and a provisioner process. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { createCheckpoints } from "../../../shared/client/checkpoints/checkpoints.ts";
-import { type Session, approvalId, approvalsOf } from "../../../shared/client/index.ts";
-import { type Checkpoints, type Host, handlersOf, hostEndpoint } from "../../../shared/endpoint/index.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
-import { timerSubject } from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { createCheckpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
+import { type Session, approvalId, approvalsOf } from "../../../shared/sdk/index.ts";
+import { type Checkpoints, type Host, handlersOf, hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { timerSubject } from "../../../shared/checkpoints/rows.ts";
 import { CLOCK, ENDPOINT, clockService } from "../../support/clock-endpoint.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, sessionsOf } from "../../support/sessions.ts";

@@ -15,22 +15,17 @@ import { NO_TIMER_HOOKS } from "../../../services/provisioner/checkpoints/teleme
 import { arm, disarm, handleFire, handleScheduleRequest } from "../../../services/provisioner/checkpoints/timers.ts";
 import { createWaitingList } from "../../../services/provisioner/checkpoints/waiting.ts";
 import { setUpStreams } from "../../../services/provisioner/setup.ts";
-import { apiRequest, objectIn } from "../../../shared/broker/api.ts";
-import { leaderLast } from "../../../shared/broker/storage/leader.ts";
-import { SimulatedCrash, createWriter } from "../../../shared/broker/storage/write.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import {
-  type CheckpointSpec,
-  CheckpointStatus,
-  Settlement,
-  timerSubject,
-} from "../../../shared/protocol/records/checkpoint-rows.ts";
+import { apiRequest, objectIn } from "../../../shared/core/broker/api.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { SimulatedCrash, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type CheckpointSpec, CheckpointStatus, Settlement, timerSubject } from "../../../shared/checkpoints/rows.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { until } from "../../support/until.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 const names = spaceNames("main");

@@ -1,7 +1,7 @@
 /** Joining, replay, the switch to live delivery, and channel guarantees. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { RejectReason } from "../../../shared/protocol/chat/message.ts";
+import { RejectReason } from "../../../shared/messaging/contract/message.ts";
 import { put } from "../../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf, take, texts } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

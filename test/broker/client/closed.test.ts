@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { connect } from "../../../shared/client/session/session.ts";
-import type { Session } from "../../../shared/client/session/types.ts";
+import { connect } from "../../../shared/sdk/session/session.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 

@@ -1,8 +1,8 @@
 /** Durable channels through the SDK: joining, offline copies, deduplication and leaving (§4, §7, §8). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { InboxItem } from "../../../shared/client/index.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import type { InboxItem } from "../../../shared/sdk/index.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSession, take, texts } from "../../support/sessions.ts";

@@ -1,8 +1,8 @@
 /** A session's stream ends, instead of hanging or buffering, when its peer's frames are lost or exceed the window. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import { FrameStream } from "../../../shared/client/streams/frame-stream.ts";
-import { ViewerFrame } from "../../../shared/protocol/signed/sessions.ts";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { FrameStream } from "../../../shared/delegation/client/frame-stream.ts";
+import { ViewerFrame } from "../../../shared/delegation/contract/sessions.ts";
 import { startBroker } from "../../support/nats-server.ts";
 
 let broker: Awaited<ReturnType<typeof startBroker>>;

@@ -1,6 +1,6 @@
 /** Copies of posts already received live are fetched in batches, once a second. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { dlvDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { dlvDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import { api } from "../../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

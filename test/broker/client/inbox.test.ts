@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { verifyArtifact } from "../../../shared/client/index.ts";
-import { RejectReason } from "../../../shared/protocol/chat/message.ts";
+import { verifyArtifact } from "../../../shared/sdk/index.ts";
+import { RejectReason } from "../../../shared/messaging/contract/message.ts";
 import { api, makeDurable, put } from "../../support/raw-jetstream.ts";
 import { type Sessions, type TestSession, sessionsOf, take, texts } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

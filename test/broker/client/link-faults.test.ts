@@ -2,10 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
-import { consumersOf } from "../../../shared/broker/consumers/list.ts";
-import type { InboxItem } from "../../../shared/client/inbox/item.ts";
-import { LIVENESS_WINDOW_MS } from "../../../shared/protocol/chat/presence.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
+import { LIVENESS_WINDOW_MS } from "../../../shared/messaging/contract/presence.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { startLink } from "../../support/tcp-link.ts";

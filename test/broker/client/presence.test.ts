@@ -1,6 +1,6 @@
 /** Presence records, permissions and rosters on a real broker. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { RosterChange } from "../../../shared/client/index.ts";
+import type { RosterChange } from "../../../shared/sdk/index.ts";
 import { api, put, streamFacts } from "../../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

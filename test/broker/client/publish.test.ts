@@ -6,7 +6,7 @@ import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { type Sessions, sessionsOf } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
-import { connect } from "../../../shared/client/index.ts";
+import { connect } from "../../../shared/sdk/index.ts";
 import { connect as dial } from "@nats-io/transport-node";
 
 describe("in an authenticated space", () => {

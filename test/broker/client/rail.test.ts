@@ -4,25 +4,30 @@ import { connect as connectSocket } from "node:net";
 import { type NatsConnection, headers } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import { PROVENANCE_HEADERS } from "../../../shared/protocol/base/headers.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Call, createCaller } from "../../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { PROVENANCE_HEADERS } from "../../../shared/core/contract/headers.ts";
 import {
   OPEN_OWNER,
   dotForm,
   generateLifecycleUid,
   generateNonce,
   principal,
-} from "../../../shared/protocol/base/principals.ts";
-import { endpointSubjects } from "../../../shared/protocol/endpoint/grammar.ts";
-import { EndpointReply } from "../../../shared/protocol/endpoint/envelope.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { type ServedEndpoint, type ServedEvent, handlersOf, serveEndpoint } from "../../../shared/serve/serve.ts";
+} from "../../../shared/core/contract/principals.ts";
+import { endpointSubjects } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import {
+  type ServedEndpoint,
+  type ServedEvent,
+  handlersOf,
+  serveEndpoint,
+} from "../../../shared/endpoints/server/serve.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 

@@ -2,7 +2,7 @@
 import { type User, decode, encodeUser } from "@nats-io/jwt";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Audience, type Sent, resolveRecipient } from "../../../shared/client/index.ts";
+import { type Audience, type Sent, resolveRecipient } from "../../../shared/sdk/index.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { accountKeys } from "../../support/holders.ts";
 import { type TestSession, take, texts } from "../../support/sessions.ts";

@@ -1,7 +1,7 @@
 /** Signed-in sessions against a real token exchange and callout. */
 import { type TestContext, describe, expect, test, vi } from "vitest";
-import { type Session, type SessionEvent, type SessionOptions, connect } from "../../../shared/client/index.ts";
-import { type CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { type Session, type SessionEvent, type SessionOptions, connect } from "../../../shared/sdk/index.ts";
+import { type CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { failure } from "../../support/refusal.ts";
 import { type SignInWorld, signInWorld } from "../../support/sign-in-world.ts";
 import { ID_TOKEN, OWNER } from "../../support/small-exchange.ts";

@@ -1,7 +1,7 @@
 /** What a session puts on the wire, read off a proxy between it and the broker. */
 import { type Socket, connect as dial, createServer } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Session, connect } from "../../../shared/client/index.ts";
+import { type Session, connect } from "../../../shared/sdk/index.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
 

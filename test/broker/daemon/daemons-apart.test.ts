@@ -1,7 +1,7 @@
 /** Daemon layouts: redundant provisioners, shared processes and one process per space. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { GROUP_CHECK } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { spawnDelivery } from "../../support/delivery-process.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";

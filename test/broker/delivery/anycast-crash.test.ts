@@ -8,8 +8,8 @@ import { createNotices, noticeSubject } from "../../../services/delivery/anycast
 import { type Requests, createRequests } from "../../../services/delivery/anycast/requests.ts";
 import { type AnycastStore, brokerAnycastStore } from "../../../services/delivery/anycast/store.ts";
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
-import { type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
-import { parseDotForm } from "../../../shared/protocol/base/principals.ts";
+import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";
 import { seeded } from "../../support/seeded.ts";

@@ -2,9 +2,9 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { BUSY_KEYS, BUSY_MEMBERS } from "../../../services/delivery/handled/reports.ts";
-import { compareVersions } from "../../../shared/broker/connection/minimum-version.ts";
-import { DurablePageAnswer } from "../../../shared/protocol/api/delivery-shapes.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { DurablePageAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, sessionsOf, take, texts } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

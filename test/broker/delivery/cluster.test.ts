@@ -6,24 +6,24 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { join } from "node:path";
 import { type NatsConnection, connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { DaemonSpaceFile } from "../../../shared/trust/space-file.ts";
+import { DaemonSpaceFile } from "../../../shared/identity/keys/space-file.ts";
 import { type LiveView, createLiveScanner } from "../../../services/delivery/feed/live.ts";
-import { type Gather, createGather } from "../../../shared/broker/cluster/gather.ts";
+import { type Gather, createGather } from "../../../shared/core/broker/cluster/gather.ts";
 import { type ConnectionScan, scanConnections } from "../../../services/delivery/connections/scan.ts";
 import {
   type ConnectionChecker,
   createConnectionChecker,
   createKick,
 } from "../../../services/delivery/connections/checker.ts";
-import { listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
-import { trackAuthenticator } from "../../../shared/broker/connection/authenticator.ts";
-import { type Connection, openConnection } from "../../../shared/broker/connection/connect.ts";
-import { inboxPrefix, sys } from "../../../shared/protocol/base/broker-subjects.ts";
-import { subscribedChannelParser } from "../../../shared/protocol/chat/membership-feed.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { type Credential, readCredsFile } from "../../../shared/trust/creds.ts";
-import { DeliveryFile } from "../../../shared/trust/delivery-folder.ts";
-import { readTrustFile, trustPaths } from "../../../shared/trust/folder.ts";
+import { listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import { trackAuthenticator } from "../../../shared/core/broker/connection/authenticator.ts";
+import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix, sys } from "../../../shared/core/contract/broker-subjects.ts";
+import { subscribedChannelParser } from "../../../shared/messaging/contract/membership-feed.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Credential, readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
+import { readTrustFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { type TestCluster, startCluster } from "../../support/broker-cluster.ts";
 import { eventually } from "../../support/cli.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";

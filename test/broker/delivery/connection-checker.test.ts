@@ -2,27 +2,27 @@
 import { randomBytes } from "node:crypto";
 import { connect, jwtAuthenticator, type NatsConnection } from "@nats-io/transport-node";
 import { type TestContext, afterAll, beforeAll, describe, expect, test } from "vitest";
-import { trackAuthenticator } from "../../../shared/broker/connection/authenticator.ts";
-import { allRows, leaderLast } from "../../../shared/broker/storage/reads.ts";
+import { trackAuthenticator } from "../../../shared/core/broker/connection/authenticator.ts";
+import { allRows, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import {
   EVICTION_COMMANDS,
   DeliveryCommand,
   ProvisionerCommand,
   ReadCommand,
-} from "../../../shared/grants/commands.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
+} from "../../../shared/core/contract/command-names.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import {
   type Principal,
   dotForm,
   generateLifecycleUid,
   generateNonce,
-} from "../../../shared/protocol/base/principals.ts";
-import { readDescriptor } from "../../../shared/protocol/contract/descriptor.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { EndpointsAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
-import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/core/contract/principals.ts";
+import { readDescriptor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type BarrierCaller, type DeliveryService, barrierCaller } from "../../support/delivery-service.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { daemonCredential, freshHolder } from "../../support/holders.ts";

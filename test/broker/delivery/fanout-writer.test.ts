@@ -3,11 +3,11 @@
  * from the streams.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { SimulatedCrash } from "../../../shared/broker/storage/write.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { Lifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { crashUntilComplete } from "../../support/crash.ts";
 import { type FanoutRig, OWNER, type Running, joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
 import { delayed, holdAnswers } from "../../support/held-answers.ts";
@@ -105,7 +105,7 @@ function onlyDeath(error: unknown): void {
 async function chatOf(channel: string): Promise<{ seq: number; text: string }[]> {
   const found: { seq: number; text: string }[] = [];
   const stream = spaceNames("main").chat;
-  const { leaderNext } = await import("../../../shared/broker/storage/reads.ts");
+  const { leaderNext } = await import("../../../shared/core/broker/storage/reads.ts");
   for (let seq = 1; ;) {
     const entry = await leaderNext(rig.nc, stream, spaceSubjects("main").chatRead(channel), seq);
     if (entry === undefined) return found;

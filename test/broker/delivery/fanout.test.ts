@@ -1,8 +1,8 @@
 /** Durable membership with real daemons (§4, §7, §8). Copies are counted from the stream. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { failure } from "../../support/refusal.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";

@@ -5,12 +5,12 @@ import { dmHistory, history } from "../../../services/delivery/mediator/history.
 import type { Mediator } from "../../../services/delivery/mediator/dependencies.ts";
 import { createMediator } from "../../../services/delivery/mediator/mediator.ts";
 import { readAcl } from "../../../services/delivery/mediator/read-list.ts";
-import { type Reads, createReads } from "../../../shared/client/rpc/reads.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import type { HistoryAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
+import { type Reads, createReads } from "../../../shared/messaging/client/reads.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";

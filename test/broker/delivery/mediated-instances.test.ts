@@ -1,15 +1,15 @@
 /** Several processes share a space's mediated reads and tolerate each other's crashes. */
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { takeInstance } from "../../../shared/broker/leases/instance.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { type Call, createCaller } from "../../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { daemonInstance, isInstanceOf } from "../../../shared/protocol/endpoint/instances.ts";
-import { HistoryAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
+import { takeInstance } from "../../../shared/daemon/instance-lease.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { type Call, createCaller } from "../../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { daemonInstance, isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
+import { HistoryAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
 import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";

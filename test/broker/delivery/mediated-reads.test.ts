@@ -1,16 +1,16 @@
 /** Mediated reads of history, the registry and presence, filtered by the caller's ACL. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type NatsConnection, headers } from "@nats-io/transport-node";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
-import { type HistoryAnswer, RecordsAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { type HistoryAnswer, RecordsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";

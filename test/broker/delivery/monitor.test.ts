@@ -1,7 +1,7 @@
 /** Clients that break a flood limit are named in the log and disconnected, and other clients are not. */
 import { type NatsConnection, connect, credsAuthenticator } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { spawnDelivery } from "../../support/delivery-process.ts";
 import { flooder } from "../../support/floods.ts";
 import { tap } from "../../support/probe.ts";

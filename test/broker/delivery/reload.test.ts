@@ -2,16 +2,16 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { DaemonSpaceFile } from "../../../shared/trust/space-file.ts";
-import { type BuiltProfile, CredentialLifetime, type ScopeOf } from "../../../shared/grants/matrix.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { MembersAnswer, ReloadCredsAnswer } from "../../../shared/protocol/api/delivery-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { formatCreds, parseCreds } from "../../../shared/trust/creds.ts";
-import { DeliveryFile } from "../../../shared/trust/delivery-folder.ts";
-import { trustPaths } from "../../../shared/trust/folder.ts";
-import { mintUser } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { DaemonSpaceFile } from "../../../shared/identity/keys/space-file.ts";
+import { type BuiltProfile, CredentialLifetime, type ScopeOf } from "../../../shared/profiles/matrix.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { MembersAnswer, ReloadCredsAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { formatCreds, parseCreds } from "../../../shared/identity/keys/creds.ts";
+import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { mintUser } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import {
   type BarrierCaller,
   type DeliveryService,

@@ -1,11 +1,11 @@
 /** Stored positions that refer to messages lost in a power cut. */
 import { expect, onTestFinished, test } from "vitest";
 import { followDurable } from "../../../services/delivery/feed/durable.ts";
-import { lastRollback } from "../../../shared/broker/storage/rollback.ts";
-import { SimulatedCrash } from "../../../shared/broker/storage/write.ts";
-import type { InboxItem } from "../../../shared/client/inbox/item.ts";
-import { CheckAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import type { Lifecycle } from "../../../shared/protocol/ledger/member-rows.ts";
+import { lastRollback } from "../../../shared/core/broker/storage/rollback.ts";
+import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
+import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
+import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import type { Lifecycle } from "../../../shared/messaging/rows.ts";
 import { startDeliveryWorld } from "../../support/delivery-world.ts";
 import { joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
 import { preparePowerCut } from "../../support/power-cut.ts";

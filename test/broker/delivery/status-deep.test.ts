@@ -2,10 +2,10 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { findCandidateRecipients } from "../../../services/delivery/status/audience.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type FanoutRig, OWNER, startFanoutRig } from "../../support/fanout-rig.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 

@@ -1,10 +1,10 @@
 /** Delivery status with real daemons: pending counts and message traces (§4, §8, §8.1). */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { deliveryStatus } from "../../../services/delivery/status/command.ts";
-import { DEFAULT_LIMITS } from "../../../shared/client/index.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { PendingAnswer, DeliveryStatusAnswer } from "../../../shared/protocol/api/delivery-status-shapes.ts";
+import { DEFAULT_LIMITS } from "../../../shared/sdk/index.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { PendingAnswer, DeliveryStatusAnswer } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { cli } from "../../support/cli.ts";
 import { type DeliveryService } from "../../support/delivery-service.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";

@@ -3,15 +3,15 @@
  * through the callout.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
-import { AuthCommand } from "../../../shared/grants/commands.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { ActorRevokeAnswer } from "../../../shared/protocol/api/auth-shapes.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { EndpointsAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
-import { CredentialRow } from "../../../shared/protocol/ledger/rows.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { ActorRevokeAnswer } from "../../../shared/identity/contract/shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import {
   type BarrierCaller,

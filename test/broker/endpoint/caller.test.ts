@@ -1,15 +1,15 @@
 /** Endpoint calls over a real broker: requests and failure outcomes (§13.2 to §13.5). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { createCaller } from "../../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { addBuiltinEndpoint, builtinDigests } from "../../../shared/client/rpc/builtin-digests.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
+import { createCaller } from "../../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { addBuiltinEndpoint, builtinDigests } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { randomBytes } from "node:crypto";
-import { REQUEST_NONCE } from "../../../shared/protocol/base/grammar.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { parseReplySubject, parseRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
-import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
+import { REQUEST_NONCE } from "../../../shared/core/contract/grammar.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { parseReplySubject, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import {
   ENDPOINT,
   SPACE,
@@ -31,14 +31,14 @@ import {
 } from "../../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
-import { ANCHOR_CLUSTER } from "../../../shared/protocol/signed/anchor-contract.ts";
-import { TRAIT_CLUSTER } from "../../../shared/protocol/signed/trait-contract.ts";
-import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { AUTHORITY_CLUSTER } from "../../../shared/protocol/remote/authority-contract.ts";
-import { POOLS_CLUSTER } from "../../../shared/protocol/pool/commands.ts";
-import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../../shared/protocol/user-services/contract.ts";
-import { TRANSFER_BUCKET_CLUSTER } from "../../../shared/protocol/remote/transfer-contract.ts";
-import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../../shared/protocol/api/retention-contract.ts";
+import { ANCHOR_CLUSTER } from "../../../shared/delegation/contract/anchor-commands.ts";
+import { TRAIT_CLUSTER } from "../../../shared/delegation/contract/traits.ts";
+import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../../shared/delegation/contract/commands.ts";
+import { AUTHORITY_CLUSTER } from "../../../shared/identity/contract/authorities.ts";
+import { POOLS_CLUSTER } from "../../../shared/pools/contract/commands.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../../shared/user-services/contract.ts";
+import { TRANSFER_BUCKET_CLUSTER } from "../../../shared/agents/contract/transfer.ts";
+import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../../shared/spaces/contract/retention.ts";
 
 let broker: TestBroker;
 let requester: Connection;

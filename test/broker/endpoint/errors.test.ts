@@ -1,13 +1,13 @@
 /** Errors from server to client: every standard code, extension codes and every invalid request field (§13.3). */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { type EndpointClient, createEndpointClient } from "../../../shared/client/rpc/endpoint-client.ts";
-import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { handlersOf } from "../../../shared/serve/handlers.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type EndpointClient, createEndpointClient } from "../../../shared/endpoints/client/endpoint-client.ts";
+import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../shared/core/contract/errors.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { callerOn } from "../../support/endpoint-rig.ts";
 import { artifactsOf, startReads } from "../../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";

@@ -1,6 +1,6 @@
 /** In a space with sign-in, endpoint instances connect through the auth callout, which can shut them out at once. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import {
   type SignedInHosts,

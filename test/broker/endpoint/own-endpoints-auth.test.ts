@@ -1,9 +1,13 @@
 /** The auth service registers as an endpoint with the provisioner, which itself waits for the auth service. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { readDescriptor } from "../../../shared/protocol/contract/descriptor.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
-import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
-import { ArtifactsAnswer, EndpointsAnswer, type ListedEndpoint } from "../../../shared/protocol/api/reads-shapes.ts";
+import { readDescriptor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import {
+  ArtifactsAnswer,
+  EndpointsAnswer,
+  type ListedEndpoint,
+} from "../../../shared/messaging/contract/reads-shapes.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

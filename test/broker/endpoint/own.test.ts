@@ -1,6 +1,6 @@
 /** A generic endpoint client calls the real provisioner with an agent's credential. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, type TestSession, sessionsOf } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

@@ -6,14 +6,14 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { principal } from "../../../shared/protocol/base/principals.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
 import {
   type CallAddress,
   type Caller,
   Route,
   type TargetBlock,
   endpointSubjects,
-} from "../../../shared/protocol/endpoint/grammar.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type BareBroker, type BarePermissions, startBareBroker } from "../../support/bare-accounts.ts";
 import { MODES } from "../../support/endpoint-subjects.ts";
 import { type Probe, type Prober, createProber, tap } from "../../support/probe.ts";

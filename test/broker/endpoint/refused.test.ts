@@ -2,9 +2,9 @@
 import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
-import { generateLifecycleUid, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { endpointSubjects, parseRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
+import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
+import { generateLifecycleUid, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { endpointSubjects, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type BareBroker, startBareBroker } from "../../support/bare-accounts.ts";
 import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, me } from "../../support/endpoint-rig.ts";
 import { type Foreign, artifactsOf, startForeign, startReads } from "../../support/foreign-endpoint.ts";

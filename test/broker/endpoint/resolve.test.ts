@@ -1,11 +1,11 @@
 /** How a caller verifies and caches a contract. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { type Contract, compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { type Descriptor, describeFor } from "../../../shared/protocol/contract/descriptor.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Contract, compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { type Descriptor, describeFor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import {
   CLERK,
   ENDPOINT,

@@ -1,8 +1,8 @@
 /** How a scatter classifies instances and replies (§13.5). */
 import { randomBytes } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
 import { ENDPOINT, SPACE, type CallerRig, callerOn, contract, connectToBroker } from "../../support/endpoint-rig.ts";
 import {
   type Behaviour,

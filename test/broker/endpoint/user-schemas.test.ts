@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { signedIn } from "../../../cli/signed-in.ts";
-import { type Session, watchEvents } from "../../../shared/client/index.ts";
-import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { type Session, watchEvents } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import {
   type Host,
   defineAction,
@@ -13,7 +13,7 @@ import {
   handlersOf,
   hostEndpoint,
   z,
-} from "../../../shared/endpoint/index.ts";
+} from "../../../shared/sdk/endpoint/index.ts";
 import { ENDPOINT_TOOLS } from "../../../shared/mcp/endpoint-tools.ts";
 import type { ToolContext } from "../../../shared/mcp/tool.ts";
 import { failure } from "../../support/refusal.ts";

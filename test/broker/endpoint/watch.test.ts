@@ -1,10 +1,10 @@
 /** An endpoint's records and events, written with `cotal/endpoint` and watched through the delivery service. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { type Session, watchEvents, watchRecords } from "../../../shared/client/index.ts";
-import type { Host } from "../../../shared/endpoint/index.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { type Session, watchEvents, watchRecords } from "../../../shared/sdk/index.ts";
+import type { Host } from "../../../shared/sdk/endpoint/index.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { DEPLOY, deployed, failed, hostDeploy, release } from "../../support/deploy-endpoint.ts";
 import { failure } from "../../support/refusal.ts";
 import { type Sessions, sessionsOf } from "../../support/sessions.ts";

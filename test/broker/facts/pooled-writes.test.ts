@@ -1,7 +1,7 @@
 /** The undocumented parts of nats.js that the fast paths use. */
 import { connect, headers } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
-import { enablePooledWrites } from "../../../shared/broker/connection/pooled-writes.ts";
+import { enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
 import { startBroker } from "../../support/nats-server.ts";
 import { tap } from "../../support/probe.ts";
 

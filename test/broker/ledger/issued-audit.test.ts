@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { auditIssued } from "../../../scripts/test/issued.ts";
-import { rowPage } from "../../../shared/broker/storage/reads.ts";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { type IssuedAudit, auditIssues } from "../../support/issued-audit.ts";
 import { put } from "../../support/raw-jetstream.ts";

@@ -1,17 +1,17 @@
 /** A predecessor that ignores a takeover is found by its ledger name and fenced before its successor serves (§13.1). */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { describeFor } from "../../../shared/protocol/contract/descriptor.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../shared/protocol/endpoint/grammar.ts";
-import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { readUserJwt } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { describeFor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { deriveReply, endpointSubjects, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { DeprovisionAnswer, RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
+import { readUserJwt } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { type BarrierCaller, barrierCaller } from "../../support/delivery-service.ts";
 import { CLOCK, ENDPOINT, clockService, expectTakenOver } from "../../support/clock-endpoint.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
@@ -20,9 +20,9 @@ import { tap } from "../../support/probe.ts";
 import type { Sessions } from "../../support/sessions.ts";
 import type { Minted, TestSpace } from "../../support/space.ts";
 import { until } from "../../support/until.ts";
-import { hostEndpoint } from "../../../shared/endpoint/index.ts";
+import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import { manyCommands } from "../../support/signed-in-hosts.ts";
-import { recordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 
 // The predecessor's credential must expire.
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });

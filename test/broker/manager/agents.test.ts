@@ -10,18 +10,18 @@ import {
   agentFailure,
   agentsOf,
   personaVersion,
-} from "../../../shared/client/agents/index.ts";
-import { managedAgent } from "../../../shared/client/auth/managed-agent.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
-import { CotalError, Plane, type Session } from "../../../shared/client/index.ts";
+} from "../../../shared/agents/client/index.ts";
+import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { CotalError, Plane, type Session } from "../../../shared/sdk/index.ts";
 import { matching } from "../../support/cli.ts";
 import { type ManagedSpace, collect, personaText, startManagedSpace, untilAgent } from "../../support/managed-space.ts";
 import { expectOnlyListedRunners } from "../../support/manager-scenarios.ts";
 import { startLink } from "../../support/tcp-link.ts";
 import { until } from "../../support/until.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
-import { allRows } from "../../../shared/broker/storage/reads.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
+import { allRows } from "../../../shared/core/broker/storage/reads.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 
 const DENIED = { code: "permission-denied" };
 const POLL = { timeout: 60_000 };
@@ -279,7 +279,7 @@ describe("spawning", () => {
   test("an SDK program is ready once it connects, and exits when it closes its session", async () => {
     const file = join(space.root, "once.mjs");
     const source = [
-      `import { connect, managedAgent } from "${new URL("../../../shared/client/index.ts", import.meta.url).href}";`,
+      `import { connect, managedAgent } from "${new URL("../../../shared/sdk/index.ts", import.meta.url).href}";`,
       "const session = await connect(managedAgent());",
       "session.onItem(() => session.close());",
     ];

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { type Agents, agentFailure } from "../../../shared/client/agents/index.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
+import { type Agents, agentFailure } from "../../../shared/agents/client/index.ts";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { matching, processesUsing } from "../../support/cli.ts";
 import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../../support/managed-space.ts";
 import {

@@ -1,8 +1,8 @@
 /** A pool item across a crash of the provisioner before and after each of its writes. */
 import { expect, test } from "vitest";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { startWorker } from "../../../shared/endpoint/index.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { startWorker } from "../../../shared/sdk/endpoint/index.ts";
 import { runJournal } from "../../support/journal-rig.ts";
 import { POOL_ENDPOINT as endpoint, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
 import { startSpace } from "../../support/space.ts";

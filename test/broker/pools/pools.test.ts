@@ -1,22 +1,22 @@
 /** Work pools on a real broker: the SDK's worker, and the `lease` and `commit` commands that it uses. */
 import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { allRows } from "../../../shared/broker/storage/rows.ts";
-import type { Session } from "../../../shared/client/index.ts";
-import { type WorkFunction, defineAction, startWorker, z } from "../../../shared/endpoint/index.ts";
-import { parseJson } from "../../../shared/protocol/base/json.ts";
-import { type Lease, TakeAnswer, VerdictsAnswer } from "../../../shared/protocol/pool/commands.ts";
-import { poolDurable, poolSubjects } from "../../../shared/protocol/pool/subjects.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { allRows } from "../../../shared/core/broker/storage/rows.ts";
+import type { Session } from "../../../shared/sdk/index.ts";
+import { type WorkFunction, defineAction, startWorker, z } from "../../../shared/sdk/endpoint/index.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { type Lease, TakeAnswer, VerdictsAnswer } from "../../../shared/pools/contract/commands.ts";
+import { poolDurable, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
 import { aborted, collect } from "../../support/jobs-endpoint.ts";
 import { runJournal } from "../../support/journal-rig.ts";
 import { POOL_ENDPOINT as endpoint, type PoolEndpoint, poolEndpoint, textPool } from "../../support/pool-endpoint.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { toCotalError } from "../../../shared/protocol/base/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
-import { addBuiltinEndpoint } from "../../../shared/client/rpc/builtin-digests.ts";
-import { RETENTION_CLUSTER } from "../../../shared/protocol/api/retention-contract.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { RETENTION_CLUSTER } from "../../../shared/spaces/contract/retention.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
 import { storedSubjects } from "../../support/stored-work.ts";
 

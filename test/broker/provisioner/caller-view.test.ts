@@ -5,29 +5,29 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
-import { callerView } from "../../../services/provisioner/commands/caller-view.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { ensureStreams } from "../../../shared/broker/streams/ensure.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { createCaller } from "../../../shared/client/rpc/caller.ts";
-import { watchDenials } from "../../../shared/client/session/denials.ts";
-import { trustedView } from "../../../shared/endpoint/trusted-view.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import type { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
+import { callerView } from "../../../services/provisioner/endpoints/caller-view.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { ensureStreams } from "../../../shared/core/broker/streams/ensure.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { createCaller } from "../../../shared/endpoints/client/caller.ts";
+import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
+import { trustedView } from "../../../shared/sdk/endpoint/trusted-view.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import type { CotalError } from "../../../shared/core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
 import {
   type Principal,
   OPEN_OWNER,
   generateLifecycleUid,
   principal,
-} from "../../../shared/protocol/base/principals.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { readDescriptor } from "../../../shared/protocol/contract/descriptor.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { CallerViewArgs } from "../../../shared/protocol/api/caller-view-shapes.ts";
-import { type Caller, EndpointName, endpointToken } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type ServedEndpoint, handlersOf, serveEndpoint } from "../../../shared/serve/serve.ts";
+} from "../../../shared/core/contract/principals.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { readDescriptor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
+import { type Caller, EndpointName, endpointToken } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type ServedEndpoint, handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serve.ts";
 import { type Foreign, NOTHING, startForeign } from "../../support/foreign-endpoint.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";

@@ -6,9 +6,9 @@ import { check as checkSpace } from "../../../services/provisioner/check/check.t
 import { disk } from "../../../services/provisioner/check/disk.ts";
 import { lifecycles } from "../../../services/provisioner/check/lifecycles.ts";
 import { queues } from "../../../services/provisioner/check/queues.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { CheckAnswer, type Finding } from "../../../shared/protocol/api/provisioner-shapes.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { CheckAnswer, type Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { type DeliveryService, startDeliveryService } from "../../support/delivery-service.ts";
 import { api, put } from "../../support/raw-jetstream.ts";
 import { type Sessions, sessionsOf } from "../../support/sessions.ts";

@@ -1,10 +1,10 @@
 /** Authorised callers cannot make the space check expensive. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { provisionerHandlers } from "../../../services/provisioner/commands/handlers.ts";
+import { provisionerHandlers } from "../../../services/provisioner/handlers.ts";
 import type { SpaceContext } from "../../../services/provisioner/context.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { unlimitedBuckets } from "../../support/unpaced.ts";
 

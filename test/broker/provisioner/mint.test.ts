@@ -1,25 +1,25 @@
 /** Static minting: what a lifecycle gets, what is refused, and what a crash leaves. */
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { WriteCrashPoint } from "../../../shared/broker/storage/write.ts";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { streamState } from "../../../shared/broker/streams/ensure.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { MAX_GRANT_BYTES } from "../../../shared/grants/size-limits.ts";
-import { inboxPrefix, jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { dotForm, generateLifecycleUid, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { DEFAULT_LIMITS } from "../../../shared/protocol/chat/space-settings.ts";
-import type { MintArgs } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { AclRow, CredentialRow, GateRow, HeadRow, UidRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { readUserJwt } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
+import { MAX_GRANT_BYTES } from "../../../shared/profiles/size-limits.ts";
+import { inboxPrefix, jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm, generateLifecycleUid, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
+import type { MintArgs } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { AclRow, CredentialRow, GateRow, HeadRow, UidRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { readUserJwt } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import type { SpaceContext } from "../../../services/provisioner/context.ts";
-import { deprovision, deprovisionComplete } from "../../../services/provisioner/commands/deprovision.ts";
+import { deprovision, deprovisionComplete } from "../../../services/provisioner/identity/deprovision.ts";
 import { readKeys } from "../../../services/provisioner/keys.ts";
-import { mint } from "../../../services/provisioner/commands/mint.ts";
+import { mint } from "../../../services/provisioner/identity/mint.ts";
 import { crashUntilComplete } from "../../support/crash.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
@@ -282,7 +282,7 @@ describe("a crash at any write", () => {
 });
 
 async function rowsOf(bucket: string, filter: string): Promise<unknown[]> {
-  const { allRows } = await import("../../../shared/broker/storage/reads.ts");
+  const { allRows } = await import("../../../shared/core/broker/storage/reads.ts");
   const rows: unknown[] = [];
   for await (const one of allRows(await space.store(), bucket, { filter, limit: 500 })) {
     if (one.kind === "value") rows.push(JSON.parse(new TextDecoder().decode(one.data)));

@@ -7,24 +7,28 @@ import {
   type RecordWriter,
   record,
   startRecordWriter,
-} from "../../../services/provisioner/record-writer.ts";
-import { writeStatus } from "../../../services/provisioner/service-records.ts";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { recordWriterConsumer } from "../../../shared/broker/consumers/durables.ts";
+} from "../../../services/provisioner/endpoints/record-writer.ts";
+import { writeStatus } from "../../../services/provisioner/endpoints/instance-records.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { recordWriterConsumer } from "../../../shared/core/broker/consumers/durables.ts";
 import {
   deleteConsumer,
   ensureConsumer,
   ensureStreams,
   verifyConsumer,
-} from "../../../shared/broker/streams/ensure.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { type Writer, createWriter } from "../../../shared/broker/storage/write.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, recordWriterDurable, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { MAX_STATUS_BYTES, statusReportFilter, statusSubject } from "../../../shared/protocol/endpoint/status-rail.ts";
-import { RegistrationStatus } from "../../../shared/protocol/ledger/service-rows.ts";
+} from "../../../shared/core/broker/streams/ensure.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, recordWriterDurable, spaceNames } from "../../../shared/core/contract/names.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import {
+  MAX_STATUS_BYTES,
+  statusReportFilter,
+  statusSubject,
+} from "../../../shared/endpoints/contract/wire/status-rail.ts";
+import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { raw } from "../../support/raw-publish.ts";
 import { connectToBroker } from "../../support/serve-rig.ts";

@@ -4,15 +4,15 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { type Closure, documentClosure, schemaClosure } from "../../../shared/protocol/contract/closure.ts";
-import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
-import { RegisterAnswer } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { EndpointsAnswer } from "../../../shared/protocol/api/reads-shapes.ts";
-import { GovernRow } from "../../../shared/protocol/ledger/service-rows.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Closure, documentClosure, schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { EndpointsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
+import { GovernRow } from "../../../shared/endpoints/rows/instances.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { headKey } from "../../support/heads.ts";
 import { tap } from "../../support/probe.ts";
 import { failure } from "../../support/refusal.ts";

@@ -3,21 +3,21 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { rollbacks } from "../../../services/provisioner/check/rollbacks.ts";
 import { repairConsumers } from "../../../services/provisioner/rewind/repair.ts";
-import { apiRequest } from "../../../shared/broker/api.ts";
-import { durableState } from "../../../shared/broker/consumers/durable-state.ts";
+import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import {
   type ConsumerSpec,
   dlvConsumer,
   dmConsumer,
   recordWriterConsumer,
   roleConsumer,
-} from "../../../shared/broker/consumers/durables.ts";
-import { removeLifecycleResources } from "../../../shared/broker/consumers/lifecycle-cleanup.ts";
-import { SimulatedCrash, type Writer, createWriter } from "../../../shared/broker/storage/write.ts";
-import { ensureConsumer } from "../../../shared/broker/streams/ensure.ts";
-import { jsApi } from "../../../shared/protocol/base/broker-subjects.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+} from "../../../shared/core/broker/consumers/durables.ts";
+import { removeLifecycleResources } from "../../../shared/messaging/server/lifecycle-cleanup.ts";
+import { SimulatedCrash, type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { startFanoutRig } from "../../support/fanout-rig.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";
 

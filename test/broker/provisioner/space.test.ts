@@ -1,13 +1,13 @@
 /** Space setup by the provisioner: stores, settings, multiple spaces and recovery. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { verifyStreams, streamState } from "../../../shared/broker/streams/ensure.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { spaceStreams } from "../../../shared/broker/streams/resources.ts";
-import { jsApi, kvKey } from "../../../shared/protocol/base/broker-subjects.ts";
-import { bucketStream, spaceNames } from "../../../shared/protocol/base/names.ts";
-import { spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
-import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/protocol/chat/channel-config.ts";
-import { SpaceSettings } from "../../../shared/protocol/chat/space-settings.ts";
+import { verifyStreams, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
+import { jsApi, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
+import { SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 import { LONG_TIMEOUT } from "../../support/request-timeout.ts";

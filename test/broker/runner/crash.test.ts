@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { adoptRunner, notifyRetired } from "../../../services/manager/runner/control/handle.ts";
 import { openStore } from "../../../services/manager/runner/turns/store.ts";
-import type { InboxItem, Session } from "../../../shared/client/index.ts";
-import { isAlive, signalProcess } from "../../../shared/daemon/process-identity.ts";
+import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
+import { isAlive, signalProcess } from "../../../shared/daemon/process/process-identity.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
 import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

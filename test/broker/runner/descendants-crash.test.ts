@@ -7,8 +7,13 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { stopRemainingAgents } from "../../../launcher/managed-agents.ts";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { adoptRunner } from "../../../services/manager/runner/control/handle.ts";
-import { identify, isAlive, signalProcess, waitForProcessExit } from "../../../shared/daemon/process-identity.ts";
-import { trustPaths } from "../../../shared/trust/folder.ts";
+import {
+  identify,
+  isAlive,
+  signalProcess,
+  waitForProcessExit,
+} from "../../../shared/daemon/process/process-identity.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { leavingChildren } from "../../support/descendants.ts";
 import { programFile } from "../../support/programs.ts";
 import { type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
-import type { InboxItem, Session } from "../../../shared/client/index.ts";
+import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { sourceFile } from "../../support/programs.ts";
 import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/runners.ts";
 import { type Sessions, sessionsOf, take } from "../../support/sessions.ts";
@@ -321,7 +321,7 @@ test("a terminal agent gets input, its size and messages, and a viewer gets its 
 
 test("an SDK program connects with managedAgent(), and gets only the variables that it needs", async () => {
   const source = `
-    const { connect, managedAgent } = await import(${JSON.stringify(sourceFile("shared/client/index"))});
+    const { connect, managedAgent } = await import(${JSON.stringify(sourceFile("shared/sdk/index"))});
     console.log("my key is", process.env.LISTED_KEY);
     const session = await connect(managedAgent());
     session.onItem((item) => session.dm(item.from.id, JSON.stringify(process.env)));`;

@@ -4,7 +4,7 @@
  */
 import { decode } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Credential } from "../../../shared/trust/creds.ts";
+import type { Credential } from "../../../shared/identity/keys/creds.ts";
 import { daemonCredential, freshHolder, personOf } from "../../support/holders.ts";
 import { type Probe, createProber } from "../../support/probe.ts";
 import { echoHead, putHead } from "../../support/heads.ts";

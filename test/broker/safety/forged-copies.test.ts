@@ -4,7 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import {
   BUILT_PROFILES,
   type ProfileCredential,

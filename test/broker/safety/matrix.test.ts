@@ -3,12 +3,12 @@
  * actor, lifecycle, space, role or queue, a wildcard, or a different token count.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { Row } from "../../../shared/grants/row.ts";
+import type { Row } from "../../../shared/core/contract/permission-row.ts";
 import { daemonCredential, freshHolder, frontRoot, personOf } from "../../support/holders.ts";
-import { ensureStreams, streamState } from "../../../shared/broker/streams/ensure.ts";
-import { leaderLast } from "../../../shared/broker/storage/reads.ts";
-import { transferStream } from "../../../shared/broker/streams/resources.ts";
-import { jsApi, objectChunks, objectMeta } from "../../../shared/protocol/base/broker-subjects.ts";
+import { ensureStreams, streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { transferStream } from "../../../shared/core/broker/streams/resources.ts";
+import { jsApi, objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
 import { type Probe, createProber, tap } from "../../support/probe.ts";
 import { put } from "../../support/raw-jetstream.ts";
 import { echoHead, putHead } from "../../support/heads.ts";
@@ -26,7 +26,7 @@ import {
   mintProfileCredentials,
 } from "../../support/every-credential.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
-import { objectStream, transferBucket, transferObject } from "../../../shared/protocol/base/names.ts";
+import { objectStream, transferBucket, transferObject } from "../../../shared/core/contract/names.ts";
 import { type Person, dash } from "../expected/kit.ts";
 import { until } from "../../support/until.ts";
 

@@ -9,9 +9,9 @@ import {
 } from "@nats-io/transport-node";
 import { createAccount, createUser, decode, encodeUser } from "@nats-io/jwt";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CredentialLifetime } from "../../../shared/grants/matrix.ts";
-import type { Credential } from "../../../shared/trust/creds.ts";
-import { readUserJwt } from "../../../shared/trust/jwt.ts";
+import { CredentialLifetime } from "../../../shared/profiles/matrix.ts";
+import type { Credential } from "../../../shared/identity/keys/creds.ts";
+import { readUserJwt } from "../../../shared/profiles/jwt.ts";
 import { accountKeys, daemonCredential, freshHolder, frontRoot, personOf } from "../../support/holders.ts";
 import { createProber, tap } from "../../support/probe.ts";
 import { api, dump, put } from "../../support/raw-jetstream.ts";

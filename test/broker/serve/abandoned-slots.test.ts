@@ -3,9 +3,9 @@
  * deadline, and other callers must still be served.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { daemonCalls } from "../../../shared/service/calls.ts";
-import { DeliveryCommand } from "../../../shared/grants/commands.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/grammar.ts";
+import { daemonCalls } from "../../../shared/daemon/calls.ts";
+import { DeliveryCommand } from "../../../shared/core/contract/command-names.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { barrierCaller } from "../../support/delivery-service.ts";
 import { type DeliveryWorld, startDeliveryWorld } from "../../support/delivery-world.ts";
 import { failure } from "../../support/refusal.ts";

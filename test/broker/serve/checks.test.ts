@@ -4,11 +4,11 @@
  */
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { PROVENANCE_HEADERS } from "../../../shared/protocol/base/headers.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { type CallAddress, type Caller, Route } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { PROVENANCE_HEADERS } from "../../../shared/core/contract/headers.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { type CallAddress, type Caller, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import {
   type Counts,

@@ -2,13 +2,13 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
-import type { Connection } from "../../../shared/broker/connection/connect.ts";
-import { OPEN_OWNER, generateLifecycleUid, principal } from "../../../shared/protocol/base/principals.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { type ClusterDeclaration, defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { type TrustedView, readDescriptor } from "../../../shared/protocol/contract/descriptor.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import type { ServeOptions } from "../../../shared/serve/serve.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { OPEN_OWNER, generateLifecycleUid, principal } from "../../../shared/core/contract/principals.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { type ClusterDeclaration, defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { type TrustedView, readDescriptor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import type { ServeOptions } from "../../../shared/endpoints/server/serve.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
 import { failure } from "../../support/refusal.ts";
 import {

@@ -1,12 +1,12 @@
 /** The service frame against a real broker and ledger, using the delivery service's keys. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { readDeliveryKeys } from "../../../services/delivery/keys.ts";
-import { readJson } from "../../../shared/broker/storage/json-rows.ts";
-import { spaceNames } from "../../../shared/protocol/base/names.ts";
-import { CredentialRow, ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { joinSpace } from "../../../shared/service/join.ts";
-import { type SpaceScope, openScope } from "../../../shared/service/scope.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { joinSpace } from "../../../shared/daemon/join.ts";
+import { type SpaceScope, openScope } from "../../../shared/daemon/scope.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { scopeOptions } from "../../support/scope.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 

@@ -8,11 +8,11 @@ import { json } from "node:stream/consumers";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { openApiDocument } from "../../../scripts/generate/serving.ts";
-import { connect } from "../../../shared/client/index.ts";
-import { decode, encode } from "../../../shared/protocol/serving/codec.ts";
-import { Proof, type Query } from "../../../shared/protocol/serving/records.ts";
-import { type Reason, refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { commandRequest, signRead, signSend } from "../../../shared/serving/signing.ts";
+import { connect } from "../../../shared/sdk/index.ts";
+import { decode, encode } from "../../../shared/serving/contract/codec.ts";
+import { Proof, type Query } from "../../../shared/serving/rows/records.ts";
+import { type Reason, refuse } from "../../../shared/serving/contract/refusals.ts";
+import { commandRequest, signRead, signSend } from "../../../shared/serving/client/signing.ts";
 import { newAuthority } from "../../support/certificates.ts";
 import {
   type Answer,

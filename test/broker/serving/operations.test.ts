@@ -2,15 +2,15 @@
 import { createHash, generateKeyPairSync } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ServiceState } from "../../../services/serving/processor/state.ts";
-import { leaderGet } from "../../../shared/broker/storage/reads.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { encode } from "../../../shared/protocol/serving/codec.ts";
-import { PolicyAnswer } from "../../../shared/protocol/serving/contract.ts";
-import { parseInput } from "../../../shared/protocol/serving/inputs.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
-import { type Command, SignedSend } from "../../../shared/protocol/serving/records.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/reads.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { encode } from "../../../shared/serving/contract/codec.ts";
+import { PolicyAnswer } from "../../../shared/serving/contract/commands.ts";
+import { parseInput } from "../../../shared/serving/contract/inputs.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
+import { type Command, SignedSend } from "../../../shared/serving/rows/records.ts";
 import { ServingClient } from "../../../shared/serving/index.ts";
-import { publicKeyHex, signSend } from "../../../shared/serving/signing.ts";
+import { publicKeyHex, signSend } from "../../../shared/serving/client/signing.ts";
 import { type Rig, type TestService, atAnyRevision, createService, startRig } from "../../support/serving/rig.ts";
 import { until } from "../../support/until.ts";
 

@@ -3,12 +3,12 @@ import { readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node
 import { join } from "node:path";
 import { decode, encodeAccount } from "@nats-io/jwt";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { createGather } from "../../../shared/broker/cluster/gather.ts";
-import { listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
-import { AuthFile, AuthSpaceFile } from "../../../shared/trust/auth-folder.ts";
-import { readOrCreateKey, trustPaths } from "../../../shared/trust/folder.ts";
-import { keyFromSeed } from "../../../shared/trust/keys.ts";
-import { curveKeyFromSeed } from "../../../shared/trust/xkey.ts";
+import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
+import { listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import { AuthFile, AuthSpaceFile } from "../../../shared/identity/keys/auth-folder.ts";
+import { readOrCreateKey, trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { keyFromSeed } from "../../../shared/core/keys/keys.ts";
+import { curveKeyFromSeed } from "../../../shared/core/keys/xkey.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";
 
 let space: TestSpace;

@@ -18,8 +18,8 @@ import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { cli } from "../../support/cli.ts";
 import { type TestBroker, startBroker } from "../../support/nats-server.ts";
-import { ADDED_FILE, addedPort, addedSpaces } from "../../../shared/trust/added-spaces.ts";
-import { DAEMON_NAMES, type DaemonName } from "../../../shared/trust/daemons.ts";
+import { ADDED_FILE, addedPort, addedSpaces } from "../../../shared/identity/keys/added-spaces.ts";
+import { DAEMON_NAMES, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 
 const PROGRAM = join(import.meta.dirname, "..", "..", "..", "services", "trust", "initialise.ts");
 const DYING = join(import.meta.dirname, "..", "..", "support", "dying-writes.ts");

@@ -7,12 +7,12 @@ import { AuthorizationError, type NatsConnection, connect } from "@nats-io/trans
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { ensureBrokerTrust, systemCredential } from "../../../services/trust/broker-trust.ts";
 import { connectSystem, connectedUsers } from "../../../services/trust/system-account.ts";
-import { Account } from "../../../shared/grants/row.ts";
-import { generateLifecycleUid, generateNonce } from "../../../shared/protocol/base/principals.ts";
-import { DEFAULT_LIMITS } from "../../../shared/protocol/chat/space-settings.ts";
-import { type Credential, formatCreds, parseCreds } from "../../../shared/trust/creds.ts";
-import { mintUser } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { Account } from "../../../shared/core/contract/permission-row.ts";
+import { generateLifecycleUid, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
+import { type Credential, formatCreds, parseCreds } from "../../../shared/identity/keys/creds.ts";
+import { mintUser } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { accountKeys } from "../../support/holders.ts";
 import { failure } from "../../support/refusal.ts";
 import { type TestSpace, startSpace } from "../../support/space.ts";

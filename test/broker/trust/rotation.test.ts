@@ -2,11 +2,11 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { openConnection } from "../../../shared/broker/connection/connect.ts";
-import { inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
 import { cli } from "../../support/cli.ts";
 import { failure } from "../../support/refusal.ts";
-import { AuthFile, formerKeyFile, nextKeyFile } from "../../../shared/trust/auth-folder.ts";
+import { AuthFile, formerKeyFile, nextKeyFile } from "../../../shared/identity/keys/auth-folder.ts";
 import { type AuthService, startAuthService } from "../../support/auth-service.ts";
 import { type Minted, type TestSpace, startSpace } from "../../support/space.ts";
 import { type JSONWebKeySet, compactVerify, createLocalJWKSet } from "jose";

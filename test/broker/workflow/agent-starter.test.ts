@@ -2,10 +2,10 @@
 import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { agentsOf } from "../../../shared/client/agents/index.ts";
-import { managedAgent } from "../../../shared/client/auth/managed-agent.ts";
-import { connect } from "../../../shared/client/index.ts";
-import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
+import { connect } from "../../../shared/sdk/index.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { personaText } from "../../support/managed-space.ts";
 import { startWorkflowSpace } from "../../support/workflow-space.ts";
 

@@ -1,8 +1,8 @@
 /** What a run does when a step is refused, an endpoint is busy, an answer is unclear or a migration repeats a step. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { createWriter } from "../../../shared/broker/storage/write.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
-import { runsOf } from "../../../shared/client/runs/runs.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { until } from "../../support/until.ts";
 import type { TestHost } from "../../support/workflow-host.ts";
 import { ENDPOINT, type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflow-space.ts";

@@ -1,8 +1,8 @@
 /** Language 2 and `once` on a real space. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { agentsOf } from "../../../shared/client/agents/agents.ts";
-import { NameRow, nameKey } from "../../../shared/protocol/ledger/agent-rows.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { NameRow, nameKey } from "../../../shared/agents/rows.ts";
 import { readJournal } from "../../../services/workflow/store/journal-reader.ts";
 import { until } from "../../support/until.ts";
 import type { TestHost } from "../../support/workflow-host.ts";

@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Change, type LandResult, agentsOf } from "../../../shared/client/agents/index.ts";
-import { approvalsOf } from "../../../shared/client/checkpoints/approvals.ts";
-import { type Runs, runsOf } from "../../../shared/client/runs/index.ts";
-import { identify, isAlive } from "../../../shared/daemon/process-identity.ts";
+import { type Change, type LandResult, agentsOf } from "../../../shared/agents/client/index.ts";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { type Runs, runsOf } from "../../../shared/workflows/client/index.ts";
+import { identify, isAlive } from "../../../shared/daemon/process/process-identity.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/managed-space.ts";
 import { present } from "../../support/named.ts";
 import { commitFiles, createRepository, git } from "../../support/repository.ts";

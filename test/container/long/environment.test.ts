@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { cli, matching } from "../../support/cli.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/managed-space.ts";
 import { connectStoreObserver } from "../../support/store-observer.ts";
-import { readJson } from "../../../shared/broker/storage/json-rows.ts";
+import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 
 vi.setConfig({ testTimeout: 300_000, hookTimeout: 900_000 });
 

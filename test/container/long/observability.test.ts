@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { runsOf } from "../../../shared/client/runs/index.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { scratchDirectory } from "../../compat/release.ts";
 import { agentsOf, expectDurable } from "../../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/cli.ts";

@@ -15,7 +15,7 @@ import { type Compose, composeProject } from "../../support/compose.ts";
 import { blockWith, checkout, documentedCommand } from "../../support/documented.ts";
 import { type Series, alertSooner, prometheusApi, query, scrapeOften } from "../prometheus.ts";
 import { agentsOf } from "../../support/agents.ts";
-import { runsOf } from "../../../shared/client/runs/index.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { doctor, expectReviewCompletes } from "../../support/compose-team.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });

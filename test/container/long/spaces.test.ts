@@ -8,7 +8,7 @@ import { X509Certificate } from "node:crypto";
 import { connect as dialTls } from "node:tls";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { exchangeOnce } from "../../../cli/auth/sign-in.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { newAuthority } from "../../support/certificates.ts";
 import { stopAllProcesses, eventually, textsOf } from "../../support/cli.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";

@@ -7,16 +7,16 @@ import { applicationCalls } from "../../../services/serving/processor/applicatio
 import { type ProcessorOptions, runProcessor } from "../../../services/serving/processor/processor.ts";
 import { ServingStore } from "../../../services/serving/store.ts";
 import { gatewayTelemetry, processorTelemetry } from "../../../services/serving/telemetry.ts";
-import { isCode } from "../../../shared/broker/errors.ts";
-import { type WriteCrashPoint, createWriter } from "../../../shared/broker/storage/write.ts";
-import { createMetrics } from "../../../shared/daemon/metrics.ts";
-import { type Host, hostEndpoint } from "../../../shared/endpoint/index.ts";
-import { brokerLedgerStore } from "../../../shared/ledger/broker-store.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Configuration } from "../../../shared/protocol/serving/records.ts";
-import { refuse } from "../../../shared/protocol/serving/refusals.ts";
-import { joinWithoutKeys } from "../../../shared/service/join.ts";
-import { openScope } from "../../../shared/service/scope.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
+import { type Host, hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
+import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Configuration } from "../../../shared/serving/rows/records.ts";
+import { refuse } from "../../../shared/serving/contract/refusals.ts";
+import { joinWithoutKeys } from "../../../shared/daemon/join.ts";
+import { openScope } from "../../../shared/daemon/scope.ts";
 import { type ApplicationOptions, servingApplication } from "../../../shared/serving/index.ts";
 import { scopeOptions } from "../scope.ts";
 

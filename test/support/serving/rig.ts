@@ -4,21 +4,21 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { administrationHandlers } from "../../../services/serving/administration.ts";
 import type { ServingStore } from "../../../services/serving/store.ts";
-import { deferred } from "../../../shared/async/deferred.ts";
-import { directPage } from "../../../shared/broker/storage/reads.ts";
-import { decode } from "../../../shared/protocol/serving/codec.ts";
-import { PolicyAnswer } from "../../../shared/protocol/serving/contract.ts";
-import { type Key, recordIn, servingKey } from "../../../shared/protocol/serving/keys.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { directPage } from "../../../shared/core/broker/storage/reads.ts";
+import { decode } from "../../../shared/serving/contract/codec.ts";
+import { PolicyAnswer } from "../../../shared/serving/contract/commands.ts";
+import { type Key, recordIn, servingKey } from "../../../shared/serving/rows/keys.ts";
 import {
   Active,
   type CommandOf,
   type Configuration,
   Operation,
   type SignedSend,
-} from "../../../shared/protocol/serving/records.ts";
-import type { CallContext } from "../../../shared/serve/handlers.ts";
+} from "../../../shared/serving/rows/records.ts";
+import type { CallContext } from "../../../shared/endpoints/server/handlers.ts";
 import { type Invocation, ServingClient } from "../../../shared/serving/index.ts";
-import { commandRequest, publicKeyHex, signSend } from "../../../shared/serving/signing.ts";
+import { commandRequest, publicKeyHex, signSend } from "../../../shared/serving/client/signing.ts";
 import { startSpace } from "../space.ts";
 import { type ProcessorSetup, hostApplication, joinAsDaemon } from "./parts.ts";
 

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { WriteCrashPoint } from "../../../shared/broker/storage/write.ts";
-import type { Configuration } from "../../../shared/protocol/serving/records.ts";
+import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
+import type { Configuration } from "../../../shared/serving/rows/records.ts";
 import { ServingClient, type ServingClientOptions } from "../../../shared/serving/index.ts";
 import type { ApplicationSetup } from "./parts.ts";
 

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
-import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/persona-file.ts";
-import { readTeamFile } from "../../../shared/agents/team-file.ts";
+import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
+import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-team-"));

@@ -1,7 +1,7 @@
 /** Claude Code's subagent files, read as personas. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { formatPersona, parsePersona } from "../../../shared/agents/persona-file.ts";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const read = (fields: string, file = "reviewer.md") => parsePersona(`---\n${fields}\n---\nReview.\n`, file);

@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { splitLines } from "../../../shared/async/split-lines.ts";
+import { splitLines } from "../../../shared/core/async/split-lines.ts";
 
 const linesOf = (chunks: readonly Buffer[]) =>
   Readable.from(splitLines(Readable.from(chunks, { objectMode: false }))).toArray();

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { TIMINGS_VARIABLE, readTimings, timingsEnv } from "../../../shared/async/timings.ts";
-import { MAX_LOGIN_SECONDS } from "../../../shared/grants/size-limits.ts";
+import { TIMINGS_VARIABLE, readTimings, timingsEnv } from "../../../shared/core/async/timings.ts";
+import { MAX_LOGIN_SECONDS } from "../../../shared/profiles/size-limits.ts";
 
 const PRODUCTION = { settleMs: 4000, leaseTtlMs: 7500, pollSpeedup: 1 };
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { TransientMap } from "../../../shared/async/transient-map.ts";
+import { TransientMap } from "../../../shared/core/async/transient-map.ts";
 
 test("holds the same entries in the same order as a Map, however often it becomes empty", () => {
   fc.assert(

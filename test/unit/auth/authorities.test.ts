@@ -14,19 +14,23 @@ import {
   registerPlatform,
 } from "../../../services/auth/managers/registration.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { servingDeps } from "../../../services/auth/plane/serving.ts";
-import { activateInstance, renewInstance, stageInstance } from "../../../shared/ledger/authority/operations.ts";
-import { authorityInstanceId, bindAuthority } from "../../../shared/ledger/authority/records.ts";
-import { servingLedger } from "../../../shared/ledger/serving/serving.ts";
-import { AuthorityFamily } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { InstanceLoginRow } from "../../../shared/protocol/ledger/login-rows.ts";
+import { servingDeps } from "../../../services/auth/plane/instances.ts";
+import {
+  activateInstance,
+  renewInstance,
+  stageInstance,
+} from "../../../shared/identity/server/authority/operations.ts";
+import { authorityInstanceId, bindAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import { AuthorityFamily } from "../../../shared/identity/rows/endpoints.ts";
+import { InstanceLoginRow } from "../../../shared/identity/rows/logins.ts";
 import {
   PlatformArgs,
   type Registration,
   type RegistrationStep,
   UNIMPLEMENTED_STEPS,
-} from "../../../shared/protocol/remote/authority-contract.ts";
-import { platformOwner } from "../../../shared/trust/owner.ts";
+} from "../../../shared/identity/contract/authorities.ts";
+import { platformOwner } from "../../../shared/identity/keys/owner.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, STRANGER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 

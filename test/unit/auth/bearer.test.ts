@@ -3,7 +3,7 @@ import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { compactVerify, importJWK } from "jose";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { bearerAudience, bearerIssuer } from "../../../shared/trust/auth-folder.ts";
+import { bearerAudience, bearerIssuer } from "../../../shared/identity/keys/auth-folder.ts";
 import {
   type BearerClaims,
   BearerFault,
@@ -14,7 +14,7 @@ import {
   newBearerJwk,
   signBearer,
   verifyBearer,
-} from "../../../shared/trust/bearer.ts";
+} from "../../../shared/identity/keys/bearer.ts";
 import { nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 

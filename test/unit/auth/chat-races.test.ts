@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { type Chat, createChat } from "../../../services/auth/plane/chat/chat.ts";
 import { CHAT_OPEN_TIMEOUT_MS, createChatSweep } from "../../../services/auth/plane/chat/sweep.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
   ChatHolderRow,
   ChatOwnerRow,
@@ -14,9 +14,9 @@ import {
   HOLDER_EDGES,
   SESSION_EDGES,
   mayMove,
-} from "../../../shared/protocol/ledger/chat-rows.ts";
-import { CredentialRow, GateRow, HeadRow } from "../../../shared/protocol/ledger/rows.ts";
-import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/trust/bearer.ts";
+} from "../../../shared/identity/rows/chat-sessions.ts";
+import { CredentialRow, GateRow, HeadRow } from "../../../shared/identity/rows/ledger.ts";
+import { bearerSigner, newBearerJwk, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";

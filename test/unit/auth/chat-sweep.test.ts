@@ -9,9 +9,9 @@ import {
   sweepActionFor,
   startChatSweep,
 } from "../../../services/auth/plane/chat/sweep.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { ChatHolderRow, chatKey } from "../../../shared/protocol/ledger/chat-rows.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ChatHolderRow, chatKey } from "../../../shared/identity/rows/chat-sessions.ts";
 import { hashOf, memoryChatDeps, memoryHolderPage } from "../../support/chat-dependencies.ts";
 import { type Death, SimulatedCrash, memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, SIGN_IN } from "../../support/plane-dependencies.ts";

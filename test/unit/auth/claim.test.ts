@@ -7,12 +7,12 @@ import {
   maintainClaim,
 } from "../../../services/auth/plane/claim.ts";
 import { GONE, LIVE, type Liveness } from "../../../services/auth/plane/liveness.ts";
-import { createKeyedTaskQueue } from "../../../shared/ledger/keyed-queue.ts";
-import { createLogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { ROOT_CREDENTIAL_ID } from "../../../shared/protocol/base/grammar.ts";
-import type { PlaneRow } from "../../../shared/protocol/ledger/actor-rows.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createLogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { ROOT_CREDENTIAL_ID } from "../../../shared/core/contract/grammar.ts";
+import type { PlaneRow } from "../../../shared/identity/rows/actors.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { eventually } from "../../support/cli.ts";
 import { CHECK_RESULTS } from "../../support/plane-dependencies.ts";

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, test } from "vitest";
 import { authConfig } from "../../../services/auth/config.ts";
 import { type DevIssuer, createDevIssuer } from "../../../services/auth/dev-issuer.ts";
 import type { IdentityProvider } from "../../../services/auth/edge/idp.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-dev-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,13 +2,13 @@
 import { expect, test } from "vitest";
 import { edgeSettings } from "../../../services/auth/edge-settings.ts";
 import { chatTelemetry } from "../../../services/auth/telemetry/chat.ts";
-import { createLogLimiter } from "../../../shared/daemon/rate-limited-log.ts";
+import { createLogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 import { authConfig } from "../../../services/auth/config.ts";
-import { createHealth } from "../../../shared/daemon/health.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { createMetrics } from "../../../shared/daemon/metrics.ts";
-import { ChatSessionPath } from "../../../shared/protocol/api/chat-session-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { createHealth } from "../../../shared/daemon/process/health.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
+import { ChatSessionPath } from "../../../shared/identity/contract/chat-sessions.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 
 /** Uses the default log level. */
 function made(linesPerMinute = 10) {

@@ -1,10 +1,10 @@
 /** Health checks and metrics for evidence pruning. */
 import { expect, test } from "vitest";
 import { evidenceTelemetry } from "../../../services/auth/telemetry/evidence.ts";
-import { createHealth } from "../../../shared/daemon/health.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { createMetrics } from "../../../shared/daemon/metrics.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { createHealth } from "../../../shared/daemon/process/health.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 
 function made() {
   const lines: string[] = [];

@@ -1,7 +1,7 @@
 /** An exchange that overlaps `cotal actor rotate` must not get a final error, which would end the client's session. */
 import { describe, expect, test } from "vitest";
-import { takeOver, takeoverOpId } from "../../../shared/ledger/lifecycle/takeover.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { bearerOf, edgeRig } from "../../support/edge-rig.ts";
 
 const BODY = { space: "main", idToken: "subject:person", actor: "alice" };

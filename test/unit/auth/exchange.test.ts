@@ -5,11 +5,11 @@ import type { Peer } from "../../../services/auth/edge/http.ts";
 import { createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
 import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { ExchangeAnswer, ExchangeRateLimitBody } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
-import { verifyBearer } from "../../../shared/trust/bearer.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { ExchangeAnswer, ExchangeRateLimitBody } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { type EdgeRig, bearerOf, edgeRig } from "../../support/edge-rig.ts";
 import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
 

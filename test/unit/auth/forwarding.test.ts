@@ -3,9 +3,9 @@ import { expect, test } from "vitest";
 import { createRemotePlane } from "../../../services/auth/plane/forwarding.ts";
 import { assertJetStreamMembers } from "../../../services/auth/plane/liveness.ts";
 import { noPlane } from "../../../services/auth/plane/dependencies.ts";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { noRespondersError } from "../../../shared/client/rpc/call-errors.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { noRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 

@@ -4,13 +4,13 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { issue, redeem, revoke } from "../../../services/auth/delegation/handles.ts";
 import { createHandleKeys } from "../../../services/auth/delegation/signers.ts";
-import { connectionNameOf } from "../../../shared/ledger/delegations.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import type { Caller } from "../../../shared/protocol/endpoint/rails.ts";
-import type { Anchor } from "../../../shared/protocol/signed/anchors.ts";
-import type { IssueArgs } from "../../../shared/protocol/signed/delegation-contract.ts";
-import { excessOverParent } from "../../../shared/protocol/signed/handle-rights.ts";
+import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/rails.ts";
+import type { Anchor } from "../../../shared/delegation/contract/anchors.ts";
+import type { IssueArgs } from "../../../shared/delegation/contract/commands.ts";
+import { excessOverParent } from "../../../shared/delegation/contract/handle-rights.ts";
 import {
   type Handle,
   type HandleCommand,
@@ -18,10 +18,10 @@ import {
   fullIdOf,
   leafOf,
   parseChain,
-} from "../../../shared/protocol/signed/handles.ts";
-import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
-import { keyIdOf, signArtifact, verifyArtifact } from "../../../shared/trust/artifacts.ts";
-import { newKey, rawPublicKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/delegation/contract/handles.ts";
+import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
+import { keyIdOf, signArtifact, verifyArtifact } from "../../../shared/delegation/client/artifacts.ts";
+import { newKey, rawPublicKey } from "../../../shared/core/keys/keys.ts";
 import { delegationRig } from "../../support/delegation-rig.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "../../support/handle-grants.ts";
 import { crashLoop } from "../../support/memory-ledger.ts";

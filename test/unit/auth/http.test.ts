@@ -14,8 +14,8 @@ import {
   startFace,
 } from "../../../services/auth/edge/http.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
-import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { ExchangeAnswer, LocalExchangeFile } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { type EdgeRig, edgeRig } from "../../support/edge-rig.ts";
 import { seeded } from "../../support/seeded.ts";
 import { failure } from "../../support/refusal.ts";

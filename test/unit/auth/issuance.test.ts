@@ -2,8 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
 import { createIssuance } from "../../../services/auth/plane/issuance.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { callerOf } from "../../../shared/protocol/endpoint/grammar.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { callerOf } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { CEILING, generation, grantOf, handle, lifecycleOf, refOf, request, userKey } from "../../support/issued.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";

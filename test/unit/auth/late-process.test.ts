@@ -1,11 +1,11 @@
 /** A process that pauses mid-operation and resumes after the ledger has changed must not harm its successors. */
 import { describe, expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { containedIn } from "../../../shared/protocol/base/channels.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { containedIn } from "../../../shared/core/contract/channels.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, NOW_MS, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";

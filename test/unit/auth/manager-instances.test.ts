@@ -3,10 +3,10 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { managerInstances } from "../../../services/auth/edge/manager-instances.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
 import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { ManagerInstancesAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ManagerInstancesAnswer } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { HOST, type ViewRig, reasonOf, viewRig } from "../../support/view-rig.ts";
 
 const OTHER = `u_${"b".repeat(26)}`;

@@ -7,13 +7,13 @@ import type {
   Grant,
 } from "../../../services/auth/plane/authority-type.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { managedRetirementOpId } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { MAX_BEARER_SECONDS } from "../../../shared/trust/bearer.ts";
-import { ROOT_CREDENTIAL_ID } from "../../../shared/protocol/base/grammar.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
+import { ROOT_CREDENTIAL_ID } from "../../../shared/core/contract/grammar.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import {
   EVERYTHING,

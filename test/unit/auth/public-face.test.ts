@@ -8,8 +8,8 @@ import { type PeerCertificate, connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { newCapability } from "../../../services/auth/edge/face-file.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
-import { DevToken, ExchangeHeader, ExchangePath } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face, VIEWS, View } from "../../../shared/protocol/endpoint/views.ts";
+import { DevToken, ExchangeHeader, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
+import { Face, VIEWS, View } from "../../../shared/endpoints/contract/wire/views.ts";
 import { type Authority, type Certificate, newAuthority } from "../../support/certificates.ts";
 import {
   type FaceResponse,

@@ -2,15 +2,15 @@
 import { expect, test } from "vitest";
 import { closeSession, openSession, sweepSessions } from "../../../services/auth/delegation/sessions.ts";
 import { certifyKey } from "../../../services/auth/delegation/signers.ts";
-import { readDelegations } from "../../../shared/ledger/delegations.ts";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { CredentialRow } from "../../../shared/protocol/ledger/rows.ts";
-import { SessionRow } from "../../../shared/protocol/ledger/session-rows.ts";
-import { refusalReason } from "../../../shared/protocol/signed/refusals.ts";
-import type { SessionGrant } from "../../../shared/protocol/signed/sessions.ts";
-import { signArtifact } from "../../../shared/trust/artifacts.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { readDelegations } from "../../../shared/delegation/server/delegations.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
+import { SessionRow } from "../../../shared/delegation/rows.ts";
+import { refusalReason } from "../../../shared/delegation/contract/refusals.ts";
+import type { SessionGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { signArtifact } from "../../../shared/delegation/client/artifacts.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { MANAGER_INSTANCE, delegationRig } from "../../support/delegation-rig.ts";
 import { SimulatedCrash } from "../../support/memory-ledger.ts";
 

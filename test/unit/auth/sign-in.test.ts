@@ -1,8 +1,8 @@
 /** The sign-in metadata that the exchange publishes. */
 import { expect, test } from "vitest";
 import { signInRoute } from "../../../services/auth/edge/sign-in.ts";
-import { SignInAnswer } from "../../../shared/protocol/api/exchange-shapes.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { SignInAnswer } from "../../../shared/identity/contract/exchange.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 
 const peer = { face: Face.Public, address: "192.0.2.1" } as const;
 

@@ -6,9 +6,9 @@ import {
   SETTLE_MS,
   createConnectionCheck,
   scanPrincipalConnections,
-} from "../../../shared/broker/cluster/principal-connections.ts";
-import { MAX_LOGIN_SECONDS } from "../../../shared/grants/size-limits.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+} from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { MAX_LOGIN_SECONDS } from "../../../shared/profiles/size-limits.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 
 type Listed = { readonly cid: number; readonly authorized_user?: string; readonly jwt?: string };

@@ -2,11 +2,11 @@
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
-import { BearerAct, MAX_BEARER_SECONDS, signBearer } from "../../../shared/trust/bearer.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { BearerAct, MAX_BEARER_SECONDS, signBearer } from "../../../shared/identity/keys/bearer.ts";
 import { STRANGER } from "../../support/plane-dependencies.ts";
 import {
   DM_AUDIENCE,

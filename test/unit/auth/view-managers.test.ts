@@ -3,10 +3,10 @@ import { describe, expect, test } from "vitest";
 import type { FaceResponse } from "../../../services/auth/edge/refusals.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
 import { createSelectionWindows } from "../../../services/auth/edge/selection-windows.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { STRANGER } from "../../support/plane-dependencies.ts";
 import { HOST, type Registered, type ViewRig, deniedAs, minted, reasonOf, viewRig } from "../../support/view-rig.ts";
 

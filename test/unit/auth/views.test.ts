@@ -1,10 +1,10 @@
 /** Views (§10): eligibility by face and credential, required request fields, and rechecks at connect. */
 import { describe, expect, test } from "vitest";
-import { BearerAct, BearerFault, signBearer, verifyBearer } from "../../../shared/trust/bearer.ts";
-import { Face } from "../../../shared/protocol/endpoint/views.ts";
+import { BearerAct, BearerFault, signBearer, verifyBearer } from "../../../shared/identity/keys/bearer.ts";
+import { Face } from "../../../shared/endpoints/contract/wire/views.ts";
 import { createProbingBudget } from "../../../services/auth/edge/probing-budget.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
   EVERY_SCOPE,
   HOST,

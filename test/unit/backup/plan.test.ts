@@ -16,11 +16,11 @@ import { type Manifest, parseManifest, sealManifest } from "../../../shared/back
 import { readLines, writeLines } from "../../../shared/backup/lines.ts";
 import { Line } from "../../../shared/backup/format.ts";
 import { type Plan, planRestore } from "../../../shared/backup/plan.ts";
-import { adoptRestored, restoredOp } from "../../../shared/ledger/lifecycle/restored.ts";
-import { rootCredentialId } from "../../../shared/ledger/credentials/root.ts";
-import { groupOf } from "../../../shared/protocol/ledger/member-rows.ts";
-import type { AclRow } from "../../../shared/protocol/ledger/rows.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { adoptRestored, restoredOp } from "../../../shared/identity/server/lifecycle/restored.ts";
+import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import { groupOf } from "../../../shared/messaging/rows.ts";
+import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";
 

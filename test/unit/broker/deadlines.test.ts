@@ -1,6 +1,6 @@
 /** Many request deadlines sharing one timer. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type Deadlines, createDeadlines } from "../../../shared/broker/connection/deadlines.ts";
+import { type Deadlines, createDeadlines } from "../../../shared/core/broker/connection/deadlines.ts";
 
 let deadlines: Deadlines;
 let late: string[];

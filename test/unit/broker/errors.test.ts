@@ -9,10 +9,10 @@ import {
   UserAuthenticationExpiredError,
 } from "@nats-io/transport-node";
 import { describe, expect, test } from "vitest";
-import { parseApiResponse } from "../../../shared/broker/api.ts";
-import { ApiCode, apiNumber, fromApi, fromNats, isCode, isUnknownOutcome } from "../../../shared/broker/errors.ts";
-import { MIN_BROKER_VERSION, assertBrokerVersion } from "../../../shared/broker/connection/minimum-version.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { parseApiResponse } from "../../../shared/core/broker/api.ts";
+import { ApiCode, apiNumber, fromApi, fromNats, isCode, isUnknownOutcome } from "../../../shared/core/broker/errors.ts";
+import { MIN_BROKER_VERSION, assertBrokerVersion } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { refusal } from "../../support/refusal.ts";
 
 describe("JetStream refusals", () => {

@@ -7,7 +7,7 @@ import {
   parseHeaders,
   provenanceOf,
   withoutProvenance,
-} from "../../../shared/broker/storage/stored-headers.ts";
+} from "../../../shared/core/broker/storage/stored-headers.ts";
 
 const block = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -1,6 +1,6 @@
 /** A process reuses its user keys for a space until the ledger rejects one. */
 import { expect, test } from "vitest";
-import { ownUsers } from "../../../shared/broker/connection/self-minted-credential.ts";
+import { ownUsers } from "../../../shared/profiles/self-minted-credential.ts";
 
 test("user keys are stable across opens and distinct per space and purpose", async () => {
   const users = ownUsers();

@@ -1,7 +1,7 @@
 /** Reconnect delays with a fake clock and random source. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createReconnectBackoff, isLocalBroker } from "../../../shared/broker/connection/reconnect-delay.ts";
+import { createReconnectBackoff, isLocalBroker } from "../../../shared/core/broker/connection/reconnect-delay.ts";
 
 describe("reconnect backoff", () => {
   test("doubles up to the cap, is chosen once per failure and resets after a stable period", () => {

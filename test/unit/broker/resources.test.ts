@@ -7,7 +7,7 @@ import {
   roleConsumer,
   spaceStreams,
   transferStream,
-} from "../../../shared/broker/streams/resources.ts";
+} from "../../../shared/core/broker/streams/resources.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const UID = "abcdefghijklmnopqrstuvwx23";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseUserJson } from "../../../cli/json-argument.ts";
-import { wellFormedJson } from "../../../shared/protocol/base/json.ts";
+import { wellFormedJson } from "../../../shared/core/contract/json.ts";
 import { refusal } from "../../support/refusal.ts";
 
 test.each([

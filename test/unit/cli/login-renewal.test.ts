@@ -8,8 +8,8 @@ import { loginPath, readLogin, writeLogin } from "../../../cli/auth/login-file.t
 import { withLoginLock } from "../../../cli/auth/login-lock.ts";
 import { freshIdToken, isDue } from "../../../cli/oidc/renew.ts";
 import { revokeSignIn } from "../../../cli/oidc/revoke.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { identify, ownIdentity } from "../../../shared/daemon/process-identity.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { identify, ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
 import { type IdentityProvider, startIdentityProvider } from "../../support/identity-provider.ts";
 import { type SignInFixture, NATIVE_CLIENT, createStoredSignIn, unsignedToken } from "../../support/native-client.ts";
 import { failure } from "../../support/refusal.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { readFullRoster } from "../../../cli/messaging/roster.ts";
-import type { Reads } from "../../../shared/client/rpc/reads.ts";
+import type { Reads } from "../../../shared/messaging/client/reads.ts";
 
 test("counts every invalid presence record, even past the rate limit of rejection events", async () => {
   const records = Array.from({ length: 200 }, (_, n) => ({ key: `owner.actor${n}`, value: "invalid" }));

@@ -16,7 +16,7 @@ import {
   scopeParameters,
 } from "../../../cli/oidc/provider.ts";
 import { selectProvider } from "../../../cli/oidc/select-provider.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { followPages } from "../../support/browsing.ts";
 import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";
 import { freePort } from "../../support/nats-server.ts";

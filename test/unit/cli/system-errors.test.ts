@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { toDisplayError } from "../../../cli/output/system-errors.ts";
 import { createOutput } from "../../../cli/output/output.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { readCredsFile } from "../../../shared/trust/creds.ts";
-import { readOrCreateKey, readTrustFile } from "../../../shared/trust/folder.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { readOrCreateKey, readTrustFile } from "../../../shared/identity/keys/folder.ts";
 import { refusal } from "../../support/refusal.ts";
 
 /** As `node:fs` throws it. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { UsageError } from "../../../cli/exit.ts";
 import { resolveTarget, requireUserAuth } from "../../../cli/connection/target.ts";
-import { ownIdentity } from "../../../shared/daemon/process-identity.ts";
+import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
 import { writePlane } from "../../../launcher/plane-record.ts";
 import { defaultState, prepareState, writeSavedSettings } from "../../../launcher/state-folder.ts";
 import { refusal } from "../../support/refusal.ts";

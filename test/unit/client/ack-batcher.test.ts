@@ -1,8 +1,8 @@
 /** Batching of acks and pulls, without delaying the reader. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { createAckBatcher } from "../../../shared/client/inbox/ack-batcher.ts";
-import { AckBody } from "../../../shared/protocol/base/broker-subjects.ts";
+import { createAckBatcher } from "../../../shared/messaging/client/inbox/ack-batcher.ts";
+import { AckBody } from "../../../shared/core/contract/broker-subjects.ts";
 
 const PULLS = { subject: "next", body: '{"batch":1}' };
 

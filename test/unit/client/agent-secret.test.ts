@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { agentSecret } from "../../../shared/client/auth/agent-secret.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { agentSecret } from "../../../shared/identity/client/agent-secret.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { refusal } from "../../support/refusal.ts";
 
 let folder: string;

@@ -1,7 +1,7 @@
 /** The timing and limits of the audience cache, on a fake clock. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type Call, CotalError, ErrorCode } from "../../../shared/client/index.ts";
-import { createAudienceCache } from "../../../shared/client/publish/audience.ts";
+import { type Call, CotalError, ErrorCode } from "../../../shared/sdk/index.ts";
+import { createAudienceCache } from "../../../shared/messaging/client/publish/audience.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -8,8 +8,8 @@ import {
   exchangeResponseError,
   isExchangeError,
   retryAfterMs,
-} from "../../../shared/client/auth/exchange.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
+} from "../../../shared/identity/client/exchange.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { failure } from "../../support/refusal.ts";
 
 const SECRET = "c2VjcmV0.dG9rZW4.eA";

@@ -1,9 +1,9 @@
 /** Bearer token renewal on a fake clock. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type BearerSource, createBearerSource } from "../../../shared/client/auth/bearer-source.ts";
-import { type ExchangedBearer, exchangeResponseError } from "../../../shared/client/auth/exchange.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { type BearerSource, createBearerSource } from "../../../shared/identity/client/bearer-source.ts";
+import { type ExchangedBearer, exchangeResponseError } from "../../../shared/identity/client/exchange.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 import { type VirtualClock, virtualClock } from "../../support/virtual-clock.ts";
 

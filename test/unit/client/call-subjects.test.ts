@@ -1,16 +1,16 @@
 /** Subject caches (§13.2) must agree with the grammar and never store a nonce. */
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { createCallSubjects } from "../../../shared/client/rpc/call-subjects.ts";
-import { generateLifecycleUid, generateNonce } from "../../../shared/protocol/base/principals.ts";
+import { createCallSubjects } from "../../../shared/endpoints/client/call-subjects.ts";
+import { generateLifecycleUid, generateNonce } from "../../../shared/core/contract/principals.ts";
 import {
   type CallAddress,
   type Caller,
   endpointSubjects,
   parseReplySubject,
   parseRequestSubject,
-} from "../../../shared/protocol/endpoint/grammar.ts";
-import { cachedSubjectParser } from "../../../shared/protocol/endpoint/subject-cache.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { cachedSubjectParser } from "../../../shared/endpoints/contract/wire/subject-cache.ts";
 
 const SPACE = "main";
 const rails = endpointSubjects(SPACE);

@@ -1,13 +1,13 @@
 /** The chat session client against a scripted service. */
 import { createServer } from "node:http";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { type ChatSessionOptions, openChatSession } from "../../../shared/client/auth/chat-session.ts";
-import { ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
+import { type ChatSessionOptions, openChatSession } from "../../../shared/identity/client/chat-session.ts";
+import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import {
   ChatHolderRequest,
   ChatOpenRequest,
   ChatSessionPath,
-} from "../../../shared/protocol/api/chat-session-shapes.ts";
+} from "../../../shared/identity/contract/chat-sessions.ts";
 import { hashOf } from "../../support/chat-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 

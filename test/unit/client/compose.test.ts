@@ -2,12 +2,12 @@
 import { randomBytes } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createComposer, extractMentions } from "../../../shared/client/publish/compose.ts";
-import { type LocalCredentials, resolveIdentity } from "../../../shared/client/auth/identity.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
-import { type CotalMessage, CotalMessage as Schema } from "../../../shared/protocol/chat/message.ts";
-import type { Part } from "../../../shared/protocol/chat/parts.ts";
+import { createComposer, extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
+import { type LocalCredentials, resolveIdentity } from "../../../shared/identity/client/identity.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
+import { type CotalMessage, CotalMessage as Schema } from "../../../shared/messaging/contract/message.ts";
+import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const open: LocalCredentials = { kind: "open", actor: "alice" };

@@ -1,7 +1,7 @@
 /** `ask` reports only confirmed delivery service availability, and a silent service does not block it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { createDeliveryOutageCheck } from "../../../shared/client/tasks/delivery-availability.ts";
-import type { LivenessGrade, ResponderState } from "../../../shared/protocol/chat/liveness.ts";
+import { createDeliveryOutageCheck } from "../../../shared/messaging/client/tasks/delivery-availability.ts";
+import type { LivenessGrade, ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -1,7 +1,7 @@
 /** The compact set in which handled messages are remembered. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { FingerprintSet, fingerprintOf } from "../../../shared/client/inbox/fingerprints.ts";
+import { FingerprintSet, fingerprintOf } from "../../../shared/messaging/client/inbox/fingerprints.ts";
 
 test("a fingerprint set behaves like a set of strings", () => {
   const keys = Array.from({ length: 30 }, (_, n) => ["\0".repeat(n), `${"\uffff".repeat(n * 30)}a`, `id${n}`]).flat();

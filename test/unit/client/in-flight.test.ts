@@ -1,8 +1,8 @@
 /** A message that arrives by several paths is delivered once, and its durable copy is settled with it (§4). */
 import { describe, expect, test } from "vitest";
-import { createInFlightMessages } from "../../../shared/client/inbox/in-flight.ts";
-import type { Hold } from "../../../shared/client/inbox/unacknowledged.ts";
-import { createSeen } from "../../../shared/client/inbox/seen.ts";
+import { createInFlightMessages } from "../../../shared/messaging/client/inbox/in-flight.ts";
+import type { Hold } from "../../../shared/messaging/client/inbox/unacknowledged.ts";
+import { createSeen } from "../../../shared/messaging/client/inbox/seen.ts";
 
 function hold(deliveries = 1) {
   const said: string[] = [];

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { createLossDetector } from "../../../shared/client/inbox/lost-deliveries.ts";
-import { parseAck } from "../../../shared/protocol/base/broker-subjects.ts";
+import { createLossDetector } from "../../../shared/messaging/client/inbox/lost-deliveries.ts";
+import { parseAck } from "../../../shared/core/contract/broker-subjects.ts";
 
 test("a gap revealed by a redelivery is recovered once, at the next new message", () => {
   const naked: unknown[] = [];

@@ -1,14 +1,14 @@
 /** Session components in isolation: mailbox, deduplication and events. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createEvents } from "../../../shared/client/session/events.ts";
-import { Lane, createMailbox } from "../../../shared/client/inbox/mailbox.ts";
-import { createSeen } from "../../../shared/client/inbox/seen.ts";
-import { messageKey } from "../../../shared/protocol/chat/handled.ts";
-import { type Holds, createHolds } from "../../../shared/client/inbox/unacknowledged.ts";
-import { pooledRandom } from "../../../shared/client/random.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
+import { createEvents } from "../../../shared/messaging/client/events.ts";
+import { Lane, createMailbox } from "../../../shared/messaging/client/inbox/mailbox.ts";
+import { createSeen } from "../../../shared/messaging/client/inbox/seen.ts";
+import { messageKey } from "../../../shared/messaging/contract/handled.ts";
+import { type Holds, createHolds } from "../../../shared/messaging/client/inbox/unacknowledged.ts";
+import { pooledRandom } from "../../../shared/core/random.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 
 describe("the mailbox", () => {
   test("keeps arrival order over its lanes, and drops the oldest live entries only", async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { describeNotice, peerLabel } from "../../../shared/client/index.ts";
+import { describeNotice, peerLabel } from "../../../shared/sdk/index.ts";
 
 test.each([
   ["me.carol", "carol", "carol"],

@@ -1,13 +1,13 @@
 /** A session's presence record, on a fake clock. */
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { createEvents } from "../../../shared/client/session/events.ts";
-import { resolveIdentity } from "../../../shared/client/auth/identity.ts";
-import { type CardOptions, createPresence } from "../../../shared/client/presence/presence.ts";
-import type { Publication, Publisher } from "../../../shared/client/publish/publisher.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { generateLifecycleUid } from "../../../shared/protocol/base/principals.ts";
-import { type Presence, readPresence } from "../../../shared/protocol/chat/presence.ts";
+import { createEvents } from "../../../shared/messaging/client/events.ts";
+import { resolveIdentity } from "../../../shared/identity/client/identity.ts";
+import { type CardOptions, createPresence } from "../../../shared/messaging/client/presence/presence.ts";
+import type { Publication, Publisher } from "../../../shared/messaging/client/publish/publisher.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
+import { type Presence, readPresence } from "../../../shared/messaging/contract/presence.ts";
 import { refusal } from "../../support/refusal.ts";
 
 function harness(card: CardOptions = {}, uid = generateLifecycleUid(randomBytes)) {

@@ -2,8 +2,8 @@
 import { performance } from "node:perf_hooks";
 import type { Msg, MsgCallback, NatsConnection } from "@nats-io/transport-node";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { createPacer } from "../../../shared/client/inbox/pacing.ts";
-import { createPullLoop } from "../../../shared/client/inbox/pull.ts";
+import { createPacer } from "../../../shared/messaging/client/inbox/pacing.ts";
+import { createPullLoop } from "../../../shared/messaging/client/inbox/pull.ts";
 
 const LEAD = "_INBOX.pull.";
 const SECONDS = 10;

@@ -1,10 +1,10 @@
 /** Reading the roster. Only a complete read can show that a peer is absent. */
 import { describe, expect, test } from "vitest";
 import fc from "fast-check";
-import { createEvents } from "../../../shared/client/session/events.ts";
-import type { Reads } from "../../../shared/client/rpc/reads.ts";
-import { readRoster, resolveFromRoster } from "../../../shared/client/presence/roster.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { createEvents } from "../../../shared/messaging/client/events.ts";
+import type { Reads } from "../../../shared/messaging/client/reads.ts";
+import { readRoster, resolveFromRoster } from "../../../shared/messaging/client/presence/roster.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 
 const NOW = 1_000_000;

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import type { GoalsOptions } from "../../../shared/client/goals/goals.ts";
-import { createSessionGoals } from "../../../shared/client/goals/session-goals.ts";
-import { notExecuted } from "../../../shared/protocol/base/errors.ts";
+import type { GoalsOptions } from "../../../shared/actions/client/goals.ts";
+import { createSessionGoals } from "../../../shared/actions/client/session-goals.ts";
+import { notExecuted } from "../../../shared/core/contract/errors.ts";
 
 test("a stored submission is not repeated under a new id when its decision cannot be read", async () => {
   const request = vi.fn<() => Promise<object>>(async () => ({ data: Buffer.from('{"seq":1}') }));

@@ -3,14 +3,14 @@
  * handled.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { createEvents, type SessionEvent } from "../../../shared/client/session/events.ts";
-import { type AckSubject, type Hold, createHolds } from "../../../shared/client/inbox/unacknowledged.ts";
-import { Lane, createMailbox } from "../../../shared/client/inbox/mailbox.ts";
-import type { TakeCause } from "../../../shared/client/tasks/take-causes.ts";
-import type { TakeOutcome } from "../../../shared/client/tasks/take-rail.ts";
-import { type Taker, createTaker } from "../../../shared/client/tasks/takes.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../shared/protocol/base/errors.ts";
-import type { TakeCode, TakeRequest } from "../../../shared/protocol/chat/anycast.ts";
+import { createEvents, type SessionEvent } from "../../../shared/messaging/client/events.ts";
+import { type AckSubject, type Hold, createHolds } from "../../../shared/messaging/client/inbox/unacknowledged.ts";
+import { Lane, createMailbox } from "../../../shared/messaging/client/inbox/mailbox.ts";
+import type { TakeCause } from "../../../shared/messaging/client/tasks/take-causes.ts";
+import type { TakeOutcome } from "../../../shared/messaging/client/tasks/take-rail.ts";
+import { type Taker, createTaker } from "../../../shared/messaging/client/tasks/takes.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import type { TakeCode, TakeRequest } from "../../../shared/messaging/contract/anycast.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -1,7 +1,7 @@
 /** How sign-ins share the console's connecting slots. */
 import { expect, test } from "vitest";
 import { createConnectQueue } from "../../../console/server/connect-queue.ts";
-import { deferred } from "../../../shared/async/deferred.ts";
+import { deferred } from "../../../shared/core/async/deferred.ts";
 
 const connect = (): Promise<string> => Promise.resolve("connected");
 

@@ -2,19 +2,19 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { artifactOf, readArtifact } from "../../../shared/protocol/contract/artifact.ts";
+import { artifactOf, readArtifact } from "../../../shared/endpoints/contract/schema/artifact.ts";
 import {
   type Closure,
   documentClosure,
   fetchDocumentClosure,
   fetchSchemaClosure,
   schemaClosure,
-} from "../../../shared/protocol/contract/closure.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { canonicalJson } from "../../../shared/protocol/base/canonical.ts";
-import { VOID, zodClosure } from "../../../shared/protocol/contract/zod-schema.ts";
-import { planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+} from "../../../shared/endpoints/contract/schema/closure.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
+import { VOID, zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { named } from "../../support/named.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { isBuiltinEndpoint, builtinContract } from "../../../shared/protocol/api/builtin-contracts.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { EndpointName } from "../../../shared/protocol/endpoint/names.ts";
+import { isBuiltinEndpoint, builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
 test.each(Object.values<string>(EndpointName).filter(isBuiltinEndpoint))(
   "every schema of %s compiles within its budget",

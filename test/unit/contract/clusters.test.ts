@@ -9,10 +9,10 @@ import {
   type CommandName,
   type Result,
   defineCluster,
-} from "../../../shared/protocol/contract/declare.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { ClusterDocument, CommandDocument, isClusterUrn } from "../../../shared/protocol/contract/documents.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
+} from "../../../shared/endpoints/contract/schema/declare.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { ClusterDocument, CommandDocument, isClusterUrn } from "../../../shared/endpoints/contract/schema/documents.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const ceiling = { maxBytes: 1024, maxDepth: 8, maxItems: 100 };

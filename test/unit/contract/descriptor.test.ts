@@ -1,19 +1,19 @@
 /** The `describe` response and how a caller verifies it. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { artifactOf } from "../../../shared/protocol/contract/artifact.ts";
-import { documentClosure } from "../../../shared/protocol/contract/closure.ts";
-import { compileContract, contractDocument } from "../../../shared/protocol/contract/contract.ts";
+import { artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
+import { documentClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { compileContract, contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
 import {
   type Descriptor,
   PROTOCOL_VERSION,
   type TrustedView,
   describeFor,
   readDescriptor,
-} from "../../../shared/protocol/contract/descriptor.ts";
-import { fetchCluster, resolveCommand } from "../../../shared/protocol/contract/resolve.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
+} from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { fetchCluster, resolveCommand } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { present } from "../../support/named.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 

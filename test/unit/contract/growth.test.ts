@@ -1,18 +1,18 @@
 /** Which changes are compatible revisions, and which need a new version. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { artifactOf } from "../../../shared/protocol/contract/artifact.ts";
-import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
+import { artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
+import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import {
   type ClusterRevision,
   assertCompatibleCluster,
   clusterChanges,
-} from "../../../shared/protocol/contract/compatibility.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { type ClusterDeclaration, type CommandDeclaration } from "../../../shared/protocol/contract/declare.ts";
-import { type Side, schemaChanges } from "../../../shared/protocol/contract/schema-growth.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { zodClosure } from "../../../shared/protocol/contract/zod-schema.ts";
+} from "../../../shared/endpoints/contract/schema/compatibility.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { type ClusterDeclaration, type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { type Side, schemaChanges } from "../../../shared/endpoints/contract/schema/schema-growth.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named, present } from "../../support/named.ts";
 import { refusal } from "../../support/refusal.ts";
 

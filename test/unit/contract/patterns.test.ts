@@ -2,11 +2,11 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import * as grammar from "../../../shared/protocol/base/grammar.ts";
-import { schemaClosure, type SchemaClosure } from "../../../shared/protocol/contract/closure.ts";
-import { compilePattern } from "../../../shared/protocol/contract/patterns.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { zodSchema } from "../../../shared/protocol/contract/zod-schema.ts";
+import * as grammar from "../../../shared/core/contract/grammar.ts";
+import { schemaClosure, type SchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { compilePattern } from "../../../shared/endpoints/contract/schema/patterns.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { zodSchema } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const refusedPattern = (source: string) => refusal(() => compilePattern(source)).code;

@@ -1,9 +1,13 @@
 /** The JSON Schema subset and limits that apply to contracts. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { artifactOf } from "../../../shared/protocol/contract/artifact.ts";
-import { documentClosure, fetchSchemaClosure, schemaClosure } from "../../../shared/protocol/contract/closure.ts";
-import { zodClosure, zodSchema } from "../../../shared/protocol/contract/zod-schema.ts";
+import { artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
+import {
+  documentClosure,
+  fetchSchemaClosure,
+  schemaClosure,
+} from "../../../shared/endpoints/contract/schema/closure.ts";
+import { zodClosure, zodSchema } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named } from "../../support/named.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 

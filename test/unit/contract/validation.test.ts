@@ -2,10 +2,10 @@
 import { Ajv2020 } from "ajv/dist/2020.js";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { artifactOf } from "../../../shared/protocol/contract/artifact.ts";
-import { schemaClosure } from "../../../shared/protocol/contract/closure.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
+import { artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
+import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named } from "../../support/named.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";

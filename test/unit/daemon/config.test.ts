@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { defineConfig, describeConfig, setting } from "../../../shared/daemon/config.ts";
+import { defineConfig, describeConfig, setting } from "../../../shared/daemon/process/config.ts";
 import {
   COMMON_SETTINGS,
   line,
@@ -15,7 +15,7 @@ import {
   oneOf,
   urlOf,
   wholeNumber,
-} from "../../../shared/daemon/settings.ts";
+} from "../../../shared/daemon/process/settings.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const SECRET = "hunter2hunter2hunter2";

@@ -2,11 +2,11 @@
 import { Agent, type IncomingHttpHeaders, request } from "node:http";
 import { connect } from "node:net";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { type HealthServer, startHealthServer } from "../../../shared/daemon/health-server.ts";
-import { type Health, type HealthReport, createHealth } from "../../../shared/daemon/health.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { type Metrics, createMetrics } from "../../../shared/daemon/metrics.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { type HealthServer, startHealthServer } from "../../../shared/daemon/process/health-server.ts";
+import { type Health, type HealthReport, createHealth } from "../../../shared/daemon/process/health.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { type Metrics, createMetrics } from "../../../shared/daemon/process/metrics.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { refusal } from "../../support/refusal.ts";
 
 describe("checks", () => {

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import type { DaemonEvent } from "../../../shared/daemon/host.ts";
+import type { DaemonEvent } from "../../../shared/daemon/process/host.ts";
 
 const CHILD = join(import.meta.dirname, "..", "..", "support", "daemon-child.ts");
 const PATIENCE_MS = 20_000;

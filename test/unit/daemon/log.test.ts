@@ -1,10 +1,10 @@
 /** Log format, redaction and rate limiting. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Log, createLog, limitRepeats } from "../../../shared/daemon/log.ts";
-import { REDACTED, redactText, safeText, scrub } from "../../../shared/daemon/redact.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { type Log, createLog, limitRepeats } from "../../../shared/daemon/process/log.ts";
+import { REDACTED, redactText, safeText, scrub } from "../../../shared/daemon/process/redact.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { hostile } from "../../support/near-miss.ts";
 
 function capture(level: "trace" | "info" | "silent" = "trace"): {

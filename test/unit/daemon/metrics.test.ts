@@ -1,7 +1,7 @@
 /** Metrics: names that follow the rule, labels from a closed set, and a bounded number of values. */
 import { describe, expect, test } from "vitest";
-import { LABEL_NAMES, OTHER, createMetrics } from "../../../shared/daemon/metrics.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { LABEL_NAMES, OTHER, createMetrics } from "../../../shared/daemon/process/metrics.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const quiet = (maxLabelValues = 100) => createMetrics({ daemon: "test-one", processMetrics: false, maxLabelValues });

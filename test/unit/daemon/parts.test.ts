@@ -1,12 +1,12 @@
 /** Daemon utilities: backoff, resource cleanup, drain phases and exit codes. */
 import fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { createBackoff } from "../../../shared/async/backoff.ts";
-import { drainPhases } from "../../../shared/daemon/drain.ts";
-import { EXIT_CODES, ExitCode, exitCodeOf } from "../../../shared/daemon/exit-codes.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { createReleasers, within } from "../../../shared/daemon/releasers.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { createBackoff } from "../../../shared/core/async/backoff.ts";
+import { drainPhases } from "../../../shared/daemon/process/drain.ts";
+import { EXIT_CODES, ExitCode, exitCodeOf } from "../../../shared/daemon/process/exit-codes.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { createReleasers, within } from "../../../shared/daemon/process/releasers.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { refusal } from "../../support/refusal.ts";
 
 describe("back-off", () => {

@@ -15,7 +15,7 @@ import {
   terminateProcess,
   waitForProcessExit,
   watchProcess,
-} from "../../../shared/daemon/process-identity.ts";
+} from "../../../shared/daemon/process/process-identity.ts";
 
 test("the start time that macOS uses does not depend on the time zone", () => {
   onTestFinished(() => void vi.unstubAllEnvs());

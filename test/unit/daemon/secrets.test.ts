@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { MAX_SECRET_BYTES, inspectSecret } from "../../../shared/daemon/secrets.ts";
+import { MAX_SECRET_BYTES, inspectSecret } from "../../../shared/daemon/process/secrets.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "cotal-secrets-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -1,16 +1,16 @@
 /** Space supervision: failed opens, waits and failed renewals. */
 import { describe, expect, test } from "vitest";
-import { createBackoff } from "../../../shared/async/backoff.ts";
-import { createHealth } from "../../../shared/daemon/health.ts";
-import { type SupervisedLoop, superviseLoop } from "../../../shared/daemon/supervise.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
+import { createBackoff } from "../../../shared/core/async/backoff.ts";
+import { createHealth } from "../../../shared/daemon/process/health.ts";
+import { type SupervisedLoop, superviseLoop } from "../../../shared/daemon/process/supervise.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
 import {
   type SuperviseSpacesOptions,
   type ServedSpace,
   type SpaceHooks,
   superviseSpaces,
-} from "../../../shared/service/spaces.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+} from "../../../shared/daemon/spaces.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { eventually } from "../../support/cli.ts";
 
 type Over = Partial<Pick<SuperviseSpacesOptions<unknown>, "spaces" | "discover" | "renewEvery">>;

@@ -1,10 +1,10 @@
 /** A supervised background loop never fails silently. */
 import { describe, expect, test } from "vitest";
-import { createBackoff } from "../../../shared/async/backoff.ts";
-import { createHealth } from "../../../shared/daemon/health.ts";
-import { type Loop, type LoopEnd, superviseLoop } from "../../../shared/daemon/supervise.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { createBackoff } from "../../../shared/core/async/backoff.ts";
+import { createHealth } from "../../../shared/daemon/process/health.ts";
+import { type Loop, type LoopEnd, superviseLoop } from "../../../shared/daemon/process/supervise.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 
 function keeper(run: (loop: Loop, round: number) => Promise<LoopEnd>, maxWaitMs = 2) {
   const lines: Record<string, unknown>[] = [];

@@ -16,15 +16,15 @@ import {
 import type { AnycastStore } from "../../../services/delivery/anycast/store.ts";
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
 import { createUntakenWatch } from "../../../services/delivery/anycast/untaken.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
 import {
   AnycastNotice,
   AnycastStatus,
   TakeReply,
   anycastKey,
   epochToken,
-} from "../../../shared/protocol/chat/anycast.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
+} from "../../../shared/messaging/contract/anycast.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { type MemoryAnycast, type Step, memoryAnycast } from "../../support/memory-anycast.ts";
 import { SimulatedCrash } from "../../support/memory-ledger.ts";
 import { seeded } from "../../support/seeded.ts";

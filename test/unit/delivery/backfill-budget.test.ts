@@ -1,7 +1,7 @@
 /** Backfill rate limits per lifecycle and per owner. */
 import { expect, test } from "vitest";
 import { MAX_BEHIND, createBackfillBudget } from "../../../services/delivery/fanout/backfill-budget.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
 
 const lifecycle = (owner: string, actor: string) => ({
   key: `${owner}.${actor}`,

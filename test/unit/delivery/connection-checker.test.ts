@@ -1,6 +1,6 @@
 /** Connection scans and the connection checker against simulated broker responses. */
 import { describe, expect, test } from "vitest";
-import type { ServerReply, Gather } from "../../../shared/broker/cluster/gather.ts";
+import type { ServerReply, Gather } from "../../../shared/core/broker/cluster/gather.ts";
 import {
   type ConnectionScan,
   type ConnectionScanDeps,
@@ -13,10 +13,10 @@ import {
   createConnectionChecker,
   createKick,
 } from "../../../services/delivery/connections/checker.ts";
-import { isServerTracked, listBrokerServers } from "../../../shared/broker/cluster/servers.ts";
-import { SETTLE_MS } from "../../../shared/broker/cluster/principal-connections.ts";
-import { MAX_LOGIN_SECONDS } from "../../../shared/grants/size-limits.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
+import { isServerTracked, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import { SETTLE_MS } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { MAX_LOGIN_SECONDS } from "../../../shared/profiles/size-limits.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { failure } from "../../support/refusal.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 

@@ -9,10 +9,10 @@ import {
   type PrincipalsByConnection,
   listSubscriptions,
 } from "../../../services/delivery/feed/subscriptions.ts";
-import type { ServerReply, Gather } from "../../../shared/broker/cluster/gather.ts";
+import type { ServerReply, Gather } from "../../../shared/core/broker/cluster/gather.ts";
 import { gitTree } from "../../../scripts/check/tree.ts";
-import { matches } from "../../../shared/protocol/base/channels.ts";
-import { subscribedChannelParser, feedEntry, feedRow } from "../../../shared/protocol/chat/membership-feed.ts";
+import { matches } from "../../../shared/core/contract/channels.ts";
+import { subscribedChannelParser, feedEntry, feedRow } from "../../../shared/messaging/contract/membership-feed.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 
 type Client = { readonly cid: number; readonly name?: string; readonly subjects: readonly string[] };
@@ -318,10 +318,10 @@ describe("W8.19 display only", () => {
       "services/delivery/feed/bucket.ts",
       "services/delivery/feed/feed.ts",
       "services/delivery/feed/members.ts",
-      "shared/broker/streams/resources.ts",
-      "shared/grants/daemon-profiles.ts",
-      "shared/grants/feed-profiles.ts",
-      "shared/protocol/base/names.ts",
+      "shared/core/broker/streams/resources.ts",
+      "shared/profiles/daemon-profiles.ts",
+      "shared/messaging/permissions/feed.ts",
+      "shared/core/contract/names.ts",
     ]);
   });
 });

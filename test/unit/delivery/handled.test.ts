@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { COLLECT_MS, COPY_DELAY_MS, delayPosts } from "../../../services/delivery/handled/delayed-posts.ts";
 import { BUSY_KEYS, BUSY_MEMBERS, createHandledReports } from "../../../services/delivery/handled/reports.ts";
-import { createInFlightMessages } from "../../../shared/client/inbox/in-flight.ts";
-import { createSeen } from "../../../shared/client/inbox/seen.ts";
-import { encodeJson } from "../../../shared/protocol/base/json.ts";
+import { createInFlightMessages } from "../../../shared/messaging/client/inbox/in-flight.ts";
+import { createSeen } from "../../../shared/messaging/client/inbox/seen.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
 
 test("a session reports only handled posts that expect a copy", () => {
   const reported: string[] = [];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { holderOf } from "../../../services/delivery/liveness/held-groups.ts";
 import { type ObservedLease, livenessStateFromLeases } from "../../../services/delivery/liveness/verdict.ts";
-import type { ResponderState } from "../../../shared/protocol/chat/liveness.ts";
+import type { ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
 describe("W61.07 the verdict", () => {
   const row = (holder: string, ready = true): ObservedLease => ({ holder, ready });

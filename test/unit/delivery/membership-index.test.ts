@@ -7,7 +7,7 @@ import {
   OWNER_MEMBERSHIP_LIMIT,
   checkMembershipLimits,
 } from "../../../services/delivery/fanout/membership-limits.ts";
-import { isFamily, matches } from "../../../shared/protocol/base/channels.ts";
+import { isFamily, matches } from "../../../shared/core/contract/channels.ts";
 import {
   type MemberRow,
   MarkerRow,
@@ -15,8 +15,8 @@ import {
   groupOf,
   memberOf,
   parseLifecycle,
-} from "../../../shared/protocol/ledger/member-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/messaging/rows.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 
 const UID = "a".repeat(26);
 function member(actor: string, row: MemberRow, revision = 1): Member {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { type Client, findExcess } from "../../../services/delivery/monitor/clients.ts";
 import { neverExpires } from "../../../services/delivery/monitor/endless-pulls.ts";
-import { senderOf } from "../../../shared/protocol/chat/senders.ts";
+import { senderOf } from "../../../shared/messaging/contract/senders.ts";
 
 const UID = "a".repeat(26);
 const LIMITS = { maxConnections: 2, maxMessageRate: 100 };

@@ -1,7 +1,7 @@
 /** Queued membership changes always settle, even if the caller has given up. */
 import { describe, expect, test } from "vitest";
 import { createRequests } from "../../../services/delivery/fanout/requests.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
 import { failure } from "../../support/refusal.ts";
 
 const p = principal(`u_${"a".repeat(26)}`, "alice");

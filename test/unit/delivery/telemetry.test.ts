@@ -1,8 +1,8 @@
 /** Member group metrics: alerts fire for a group without a writer, but not for a removed group. */
 import { expect, test } from "vitest";
 import { groupTelemetry } from "../../../services/delivery/telemetry/groups.ts";
-import { createLog } from "../../../shared/daemon/log.ts";
-import { createMetrics } from "../../../shared/daemon/metrics.ts";
+import { createLog } from "../../../shared/daemon/process/log.ts";
+import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 
 const NOBODY = 'cotal_delivery_group_held{space="main",group="1"} 0';
 

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { DAEMONS, DAEMON_NAMES, daemonVariable } from "../../../shared/trust/daemons.ts";
+import { DAEMONS, DAEMON_NAMES, daemonVariable } from "../../../shared/identity/keys/daemons.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8");

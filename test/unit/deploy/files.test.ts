@@ -3,7 +3,7 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { NO_SUBJECT_CACHE, SYNC_INTERVAL } from "../../../services/trust/server-config.ts";
-import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/grants/size-limits.ts";
+import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const textOf = (...path: string[]): string => readFileSync(join(ROOT, ...path), "utf8");

@@ -6,7 +6,7 @@ import {
   deploysDaemon,
   provisionerRestartCommand,
   setupCommand,
-} from "../../../shared/trust/deployment.ts";
+} from "../../../shared/core/keys/deployment.ts";
 
 beforeEach(() => void vi.stubEnv("COTAL_DEPLOYMENT", "kubernetes"));
 afterEach(() => void vi.unstubAllEnvs());

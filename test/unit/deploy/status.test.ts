@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { statusFindings } from "../../../cli/doctor/compose-services.ts";
 import { metricsText, readStatus } from "../../../launcher/container/status.ts";
-import { containerAdvice, setupCommand } from "../../../shared/trust/deployment.ts";
+import { containerAdvice, setupCommand } from "../../../shared/core/keys/deployment.ts";
 
 let root: string;
 beforeEach(() => {

@@ -1,11 +1,11 @@
 /** An interrupted takeover (§13.1) stores no barrier progress, so its retry verifies the holder from scratch. */
 import { expect, test } from "vitest";
-import type { ServingLedgerDeps } from "../../../shared/ledger/serving/types.ts";
-import type { Principal } from "../../../shared/protocol/base/principals.ts";
+import type { ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { activeOf, assigned, gateOf, registered, servingOver, userKey } from "../../support/serving-dependencies.ts";
 
 const A = userKey("A");

@@ -1,14 +1,14 @@
 /** How an endpoint looks up and caches a caller's permissions (PA.10). */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import type { Call } from "../../../shared/client/rpc/caller.ts";
-import { type TrustedViewOptions, trustedView } from "../../../shared/endpoint/trusted-view.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { defineCluster } from "../../../shared/protocol/contract/declare.ts";
-import { filterDescriptor, describeFor } from "../../../shared/protocol/contract/descriptor.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { AuthzMode, type Caller } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { type TrustedViewOptions, trustedView } from "../../../shared/sdk/endpoint/trusted-view.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { defineCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { filterDescriptor, describeFor } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { AuthzMode, type Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 
 const ENDPOINT = "com.example.echo";

@@ -1,6 +1,6 @@
 import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
-import { decodeText, readTextFile } from "../../../shared/files/text.ts";
+import { decodeText, readTextFile } from "../../../shared/core/text-file.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const TEXT = "café 研究 👍\r\nsecond line";

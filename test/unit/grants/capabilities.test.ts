@@ -2,14 +2,14 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
-import { type AgentScope, type GrantedCommand, NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
-import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize } from "../../../shared/grants/size-limits.ts";
-import { PROFILES, profileRows } from "../../../shared/grants/matrix.ts";
-import { permissionsOf } from "../../../shared/grants/permissions.ts";
-import { Account } from "../../../shared/grants/row.ts";
-import { AuthzMode } from "../../../shared/protocol/endpoint/grammar.ts";
-import { mintUser, readUserJwt } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { type AgentScope, type GrantedCommand, NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
+import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize } from "../../../shared/profiles/size-limits.ts";
+import { PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
+import { permissionsOf } from "../../../shared/profiles/permissions.ts";
+import { Account } from "../../../shared/core/contract/permission-row.ts";
+import { AuthzMode } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { mintUser, readUserJwt } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { failure, refusal } from "../../support/refusal.ts";
 import {
   WORST_COMMANDS,
@@ -18,7 +18,7 @@ import {
   worstAgent,
   worstService,
 } from "../../support/worst-credentials.ts";
-import { CAPABILITY_WORDS } from "../../../shared/protocol/endpoint/capabilities.ts";
+import { CAPABILITY_WORDS } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 const { commands: _, serves: __, ...ALICE } = EXAMPLE_HOLDERS.agent;
 const { principal, uid } = ALICE.holder;

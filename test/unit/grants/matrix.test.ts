@@ -2,21 +2,21 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
-import type { AgentScope } from "../../../shared/grants/client-profiles.ts";
+import type { AgentScope } from "../../../shared/profiles/client-profiles.ts";
 import {
   DEPLOYER_COMMANDS,
   ReadCommand,
   OPERATOR_COMMANDS,
   ProvisionerCommand,
-} from "../../../shared/grants/commands.ts";
-import { type BuiltProfile, CredentialLifetime, PROFILES, profileRows } from "../../../shared/grants/matrix.ts";
-import { permissionsOf } from "../../../shared/grants/permissions.ts";
-import { Account, type Row } from "../../../shared/grants/row.ts";
-import { dotForm } from "../../../shared/protocol/base/principals.ts";
-import { overlap } from "../../../shared/protocol/base/channels.ts";
-import { AuthzMode, RESERVED_COMMANDS } from "../../../shared/protocol/endpoint/grammar.ts";
-import { type MintRequest, mintUser } from "../../../shared/trust/jwt.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/core/contract/command-names.ts";
+import { type BuiltProfile, CredentialLifetime, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
+import { permissionsOf } from "../../../shared/profiles/permissions.ts";
+import { Account, type Row } from "../../../shared/core/contract/permission-row.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { overlap } from "../../../shared/core/contract/channels.ts";
+import { AuthzMode, RESERVED_COMMANDS } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { channels, lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
 
 const BUILT = Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[];

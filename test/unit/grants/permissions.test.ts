@@ -1,20 +1,20 @@
 /** Converting rows to permissions, size limits and store exports. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { NO_COMMANDS } from "../../../shared/grants/client-profiles.ts";
-import { storeExports } from "../../../shared/grants/exports.ts";
+import { NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
+import { storeExports } from "../../../shared/core/contract/exports.ts";
 import {
   MAX_JWT_BYTES,
   REQUIRED_CONTROL_LINE,
   REQUIRED_PAYLOAD,
   checkJwtSize,
-} from "../../../shared/grants/size-limits.ts";
-import { pairedDeny, permissionsOf } from "../../../shared/grants/permissions.ts";
-import { Account, type Row, pub, queueSub, sub } from "../../../shared/grants/row.ts";
-import { profileRows } from "../../../shared/grants/matrix.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { overlap } from "../../../shared/protocol/base/channels.ts";
-import { matches } from "../../../shared/protocol/base/channels.ts";
+} from "../../../shared/profiles/size-limits.ts";
+import { pairedDeny, permissionsOf } from "../../../shared/profiles/permissions.ts";
+import { Account, type Row, pub, queueSub, sub } from "../../../shared/core/contract/permission-row.ts";
+import { profileRows } from "../../../shared/profiles/matrix.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { overlap } from "../../../shared/core/contract/channels.ts";
+import { matches } from "../../../shared/core/contract/channels.ts";
 import { patterns, smallChannels } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

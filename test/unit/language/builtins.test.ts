@@ -1,13 +1,13 @@
 /** Rules that hold for every built-in function and method. */
 import { isDeepStrictEqual } from "node:util";
 import { afterEach, expect, test, vi } from "vitest";
-import { BUILTINS, cotalRecord } from "../../../shared/language/engine/builtins.ts";
-import { JAVASCRIPT_GLOBALS } from "../../../shared/language/engine/globals.ts";
-import { Collection } from "../../../shared/language/library/collections.ts";
-import { type METHODS, getMember, getMethod, setMember } from "../../../shared/language/library/members.ts";
-import { Halt } from "../../../shared/language/runtime/meter.ts";
-import { invoke } from "../../../shared/language/runtime/operators.ts";
-import { Fn, Instance, ProgramError } from "../../../shared/language/runtime/values.ts";
+import { BUILTINS, cotalRecord } from "../../../shared/workflows/language/engine/builtins.ts";
+import { JAVASCRIPT_GLOBALS } from "../../../shared/workflows/language/engine/globals.ts";
+import { Collection } from "../../../shared/workflows/language/library/collections.ts";
+import { type METHODS, getMember, getMethod, setMember } from "../../../shared/workflows/language/library/members.ts";
+import { Halt } from "../../../shared/workflows/language/runtime/meter.ts";
+import { invoke } from "../../../shared/workflows/language/runtime/operators.ts";
+import { Fn, Instance, ProgramError } from "../../../shared/workflows/language/runtime/values.ts";
 import { TEST_SEED, runs, seeded } from "../../support/seeded.ts";
 import {
   BUILTIN_TABLE,

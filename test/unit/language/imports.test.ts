@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { readWorkflow } from "../../../shared/client/runs/index.ts";
-import { LIMITS, check, compile } from "../../../shared/language/index.ts";
+import { readWorkflow } from "../../../shared/workflows/client/index.ts";
+import { LIMITS, check, compile } from "../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate } from "../../support/workflow-engine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "cotal-imports-"));

@@ -1,8 +1,8 @@
 /** Clean-ups, continuing as a new run, and child runs, in the engine and in a simulation. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { compile, dryRun, parseScript, planFork, planMigration } from "../../../shared/language/index.ts";
-import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
+import { compile, dryRun, parseScript, planFork, planMigration } from "../../../shared/workflows/language/index.ts";
+import { nextMacrotask } from "../../../shared/workflows/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const defer = (name: string): string =>

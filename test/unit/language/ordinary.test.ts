@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
-import { readWorkflow } from "../../../shared/client/runs/index.ts";
-import { type Program, check, compile, foldJournal } from "../../../shared/language/index.ts";
+import { readWorkflow } from "../../../shared/workflows/client/index.ts";
+import { type Program, check, compile, foldJournal } from "../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const EXAMPLES = join(import.meta.dirname, "../../vectors/workflows");

@@ -8,9 +8,9 @@ import {
   assertPins,
   compile,
   resolvePins,
-} from "../../../shared/language/index.ts";
-import { STEP_SIGNATURES } from "../../../shared/language/library/signatures.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
+} from "../../../shared/workflows/language/index.ts";
+import { STEP_SIGNATURES } from "../../../shared/workflows/language/library/signatures.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../support/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
 import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";

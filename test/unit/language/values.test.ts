@@ -1,6 +1,6 @@
 /** Pure code: its meaning, the library, run-time errors and limits. */
 import { expect, test } from "vitest";
-import { nextMacrotask } from "../../../shared/language/runtime/eventual.ts";
+import { nextMacrotask } from "../../../shared/workflows/language/runtime/eventual.ts";
 import { assertPatternsMatchNode } from "../../support/regexp-differential.ts";
 import { TEST_SEED, runs } from "../../support/seeded.ts";
 import { assertSameAsNode } from "../../support/workflow-differential.ts";

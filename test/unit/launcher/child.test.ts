@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { expect, test } from "vitest";
 import { trackChild } from "../../../launcher/child.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 
 test("a child that exits during start-up is not ready", async () => {
   const child = await trackChild({

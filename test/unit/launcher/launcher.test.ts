@@ -16,7 +16,7 @@ import {
   isAlive,
   ownIdentity,
   signalProcess,
-} from "../../../shared/daemon/process-identity.ts";
+} from "../../../shared/daemon/process/process-identity.ts";
 import { knownSpaces, planePaths, prepareState, readSavedSettings } from "../../../launcher/state-folder.ts";
 import { refusal } from "../../support/refusal.ts";
 

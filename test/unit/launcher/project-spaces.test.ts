@@ -10,7 +10,7 @@ import {
   spaceOfDirectory,
 } from "../../../launcher/project-spaces.ts";
 import { planePaths } from "../../../launcher/state-folder.ts";
-import { trustPaths } from "../../../shared/trust/folder.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { writeFiles } from "../../support/repository.ts";
 
 function machine() {

@@ -2,12 +2,12 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type ActivationRequest, activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { beginNextEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { type ActivationRequest, activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { beginRetirement, completeRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { beginNextEpoch } from "../../../shared/identity/server/lifecycle/epoch.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { type MemoryLedger, crashLoop, memoryLedger } from "../../support/memory-ledger.ts";
 
 const alice = { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", actor: "alice" };

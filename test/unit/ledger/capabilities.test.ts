@@ -1,7 +1,7 @@
 /** Resolving capabilities to commands through governance heads. */
 import { describe, expect, test } from "vitest";
-import { resolveCapabilities } from "../../../shared/ledger/capabilities.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
+import { resolveCapabilities } from "../../../shared/identity/server/capabilities.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { ECHO, echoHead, headKey, headOf } from "../../support/heads.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";

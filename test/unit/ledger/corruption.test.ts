@@ -4,11 +4,11 @@
  */
 import { describe, expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import type { LedgerStore, ReadBucket } from "../../../shared/ledger/store.ts";
-import { readRow } from "../../../shared/ledger/store.ts";
-import { GateRow } from "../../../shared/protocol/ledger/rows.ts";
-import { AUTH_FAMILIES, isPrunable } from "../../../shared/protocol/ledger/families.ts";
-import { RECORD_KINDS } from "../../../shared/protocol/ledger/record-kinds.ts";
+import type { LedgerStore, ReadBucket } from "../../../shared/identity/server/store.ts";
+import { readRow } from "../../../shared/identity/server/store.ts";
+import { GateRow } from "../../../shared/identity/rows/ledger.ts";
+import { AUTH_FAMILIES, isPrunable } from "../../../shared/identity/rows/families.ts";
+import { RECORD_KINDS } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";

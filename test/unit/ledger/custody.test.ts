@@ -6,23 +6,19 @@ import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { listFrozenGates } from "../../../services/auth/plane/operations.ts";
 import { createAuthority } from "../../../services/auth/plane/authority.ts";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import { beginNextEpoch } from "../../../shared/ledger/lifecycle/epoch.ts";
-import { admit } from "../../../shared/ledger/lifecycle/obligations.ts";
-import { SERVICE_CUSTODY, readReservation } from "../../../shared/ledger/lifecycle/reservation.ts";
-import { restoredOp, adoptRestored } from "../../../shared/ledger/lifecycle/restored.ts";
-import { beginRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { servingLedger } from "../../../shared/ledger/serving/serving.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { takeOver } from "../../../shared/ledger/lifecycle/takeover.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import {
-  type NativeServiceUid,
-  ReservationRow,
-  serviceActor,
-} from "../../../shared/protocol/ledger/reservation-rows.ts";
-import type { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
+import { beginNextEpoch } from "../../../shared/identity/server/lifecycle/epoch.ts";
+import { admit } from "../../../shared/identity/server/lifecycle/obligations.ts";
+import { SERVICE_CUSTODY, readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
+import { restoredOp, adoptRestored } from "../../../shared/identity/server/lifecycle/restored.ts";
+import { beginRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { takeOver } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { type NativeServiceUid, ReservationRow, serviceActor } from "../../../shared/identity/rows/reservations.ts";
+import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { EVERYTHING, OWNER, SIGN_IN, SYSTEM, memoryPlaneDeps, seededBytes } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";

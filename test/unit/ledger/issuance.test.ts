@@ -4,15 +4,15 @@
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { recordDerivedCredential } from "../../../shared/ledger/credentials/derived.ts";
-import { issue, renew } from "../../../shared/ledger/issuance/issuance.ts";
-import { retireIssuance, revokeHandle } from "../../../shared/ledger/issuance/revoke.ts";
-import { UNBOUND_CALLER, callerAuthority, resolveIssued } from "../../../shared/ledger/issuance/resolve.ts";
-import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { takeOver } from "../../../shared/ledger/lifecycle/takeover.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { recordDerivedCredential } from "../../../shared/identity/server/credentials/derived.ts";
+import { issue, renew } from "../../../shared/identity/server/issuance/issuance.ts";
+import { retireIssuance, revokeHandle } from "../../../shared/identity/server/issuance/revoke.ts";
+import { UNBOUND_CALLER, callerAuthority, resolveIssued } from "../../../shared/identity/server/issuance/resolve.ts";
+import { beginRetirement, completeRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { takeOver } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
   AcceptedRow,
   AttemptRow,
@@ -20,10 +20,10 @@ import {
   IssuedEvidence,
   issuedKey,
   stepAttempt,
-} from "../../../shared/protocol/ledger/issued-rows.ts";
-import type { ActorRow } from "../../../shared/protocol/ledger/actor-rows.ts";
-import { CredentialRow } from "../../../shared/protocol/ledger/rows.ts";
-import { type IssuedRef, type Source, stepSourceGate } from "../../../shared/protocol/ledger/source-rows.ts";
+} from "../../../shared/identity/rows/issuances.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { CredentialRow } from "../../../shared/identity/rows/ledger.ts";
+import { type IssuedRef, type Source, stepSourceGate } from "../../../shared/identity/rows/sources.ts";
 import { CEILING, generation, handle, lifecycleOf, refOf, request, userKey } from "../../support/issued.ts";
 import { SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { OWNER, seededBytes } from "../../support/plane-dependencies.ts";

@@ -1,7 +1,7 @@
 /** Recording the trust program's credentials. A bad entry must not stop a space from being served. */
 import { expect, test } from "vitest";
-import { createBootstrapRecorder } from "../../../shared/ledger/credentials/bootstrap.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { createBootstrapRecorder } from "../../../shared/identity/server/credentials/bootstrap.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { matching } from "../../support/cli.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 

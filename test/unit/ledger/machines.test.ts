@@ -1,11 +1,11 @@
 /** Identity state machines (§13.1): transition tables and invariants over random walks. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { EndpointGateRow } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { type EndpointGateStep, stepEndpointGate } from "../../../shared/protocol/ledger/endpoint-gate-machine.ts";
-import { type GateStep, gateMayMove, stepGate } from "../../../shared/protocol/ledger/gate-machine.ts";
-import { type HeadStep, headMayMove, stepHead } from "../../../shared/protocol/ledger/head-machine.ts";
-import { GateRow, HeadRow } from "../../../shared/protocol/ledger/rows.ts";
+import { EndpointGateRow } from "../../../shared/identity/rows/endpoints.ts";
+import { type EndpointGateStep, stepEndpointGate } from "../../../shared/identity/rows/endpoint-gate-machine.ts";
+import { type GateStep, gateMayMove, stepGate } from "../../../shared/identity/rows/gate-machine.ts";
+import { type HeadStep, headMayMove, stepHead } from "../../../shared/identity/rows/head-machine.ts";
+import { GateRow, HeadRow } from "../../../shared/identity/rows/ledger.ts";
 
 const KINDS = ["activation", "takeover", "registration", "retirement"] as const;
 const GATES = ["open", "frozen", "retired"] as const;

@@ -1,19 +1,19 @@
 /** Obligations (§13.8): rows, admission racing with retirement, and draining after crashes. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
 import {
   admit,
   acceptAndApplyObligation,
   drainObligations,
   settleSelf,
-} from "../../../shared/ledger/lifecycle/obligations.ts";
-import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { canonicalDigest } from "../../../shared/protocol/base/canonical.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { ObligationRow, obligationKey, obligationMayMove } from "../../../shared/protocol/ledger/obligation-rows.ts";
-import { parseRecordKey } from "../../../shared/protocol/ledger/record-kinds.ts";
+} from "../../../shared/identity/server/lifecycle/obligations.ts";
+import { beginRetirement, completeRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { ObligationRow, obligationKey, obligationMayMove } from "../../../shared/identity/rows/obligations.ts";
+import { parseRecordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { type MemoryLedger, crashLoop, memoryLedger } from "../../support/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";
 import { stepped } from "../../support/stepped-ledger.ts";

@@ -1,10 +1,10 @@
 /** Both phases of retirement (§13.1), with crashes at every write. */
 import { describe, expect, test } from "vitest";
-import { activate } from "../../../shared/ledger/lifecycle/activation.ts";
-import { recordRootCredential } from "../../../shared/ledger/credentials/record.ts";
-import { beginRetirement, completeRetirement } from "../../../shared/ledger/lifecycle/retirement.ts";
-import { revokeFamily } from "../../../shared/ledger/credentials/family.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
+import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
+import { beginRetirement, completeRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
+import { revokeFamily } from "../../../shared/identity/server/credentials/family.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { type Death, type MemoryLedger, crashLoop, memoryLedger } from "../../support/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";
 

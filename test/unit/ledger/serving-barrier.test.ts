@@ -1,10 +1,10 @@
 /** An instance's predecessor is gone once its credentials have expired and it has no connections (§13.1). */
 import { describe, expect, test } from "vitest";
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { expiryBarrier } from "../../../shared/ledger/serving/barrier.ts";
-import { ErrorCode, RETRY_AFTER } from "../../../shared/protocol/base/errors.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
-import type { EndpointCredentialRow } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
+import { ErrorCode, RETRY_AFTER } from "../../../shared/core/contract/errors.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
+import type { EndpointCredentialRow } from "../../../shared/identity/rows/endpoints.ts";
 import { NOW_MS, OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";
 import { ENDPOINT, userKey } from "../../support/serving-dependencies.ts";

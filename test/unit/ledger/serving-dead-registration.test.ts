@@ -3,14 +3,14 @@
  * once the holder is verified gone. Elapsed time alone is never enough.
  */
 import { describe, expect, test } from "vitest";
-import type { PrincipalConnections } from "../../../shared/broker/cluster/principal-connections.ts";
-import { expiryBarrier } from "../../../shared/ledger/serving/barrier.ts";
-import type { ServingLedger } from "../../../shared/ledger/serving/types.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { ErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm } from "../../../shared/protocol/base/principals.ts";
-import { stepEndpointGate } from "../../../shared/protocol/ledger/endpoint-gate-machine.ts";
-import { type EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
+import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
+import type { ServingLedger } from "../../../shared/identity/server/instances/types.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { stepEndpointGate } from "../../../shared/identity/rows/endpoint-gate-machine.ts";
+import { type EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { SimulatedCrash, type MemoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER } from "../../support/plane-dependencies.ts";
 import { failure } from "../../support/refusal.ts";

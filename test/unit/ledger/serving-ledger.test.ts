@@ -21,11 +21,11 @@ import {
   served,
   servingOver,
 } from "../../support/serving-dependencies.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import type { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { LIFECYCLE_UID } from "../../../shared/protocol/base/grammar.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import type { CotalError } from "../../../shared/core/contract/errors.ts";
+import { LIFECYCLE_UID } from "../../../shared/core/contract/grammar.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 
 const WHENS = ["before", "after"] as const;
 

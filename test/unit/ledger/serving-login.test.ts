@@ -1,11 +1,11 @@
 /** A takeover waits for every JWT that bypasses the auth callout, such as one that an earlier version issued. */
 import { expect, test } from "vitest";
-import { expiryBarrier } from "../../../shared/ledger/serving/barrier.ts";
-import { recordLogin } from "../../../shared/ledger/serving/login.ts";
-import { servingLedger } from "../../../shared/ledger/serving/serving.ts";
-import { RETRY_AFTER } from "../../../shared/protocol/base/errors.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
+import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
+import { servingLedger } from "../../../shared/identity/server/instances/serving.ts";
+import { RETRY_AFTER } from "../../../shared/core/contract/errors.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 

@@ -3,11 +3,11 @@
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { ServingLedger, ServingLedgerDeps } from "../../../shared/ledger/serving/types.ts";
-import type { LedgerStore } from "../../../shared/ledger/store.ts";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
-import { gateMayMove } from "../../../shared/protocol/ledger/gate-machine.ts";
+import type { ServingLedger, ServingLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
+import type { LedgerStore } from "../../../shared/identity/server/store.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointCredentialRow, EndpointGateRow, endpointKey } from "../../../shared/identity/rows/endpoints.ts";
+import { gateMayMove } from "../../../shared/identity/rows/gate-machine.ts";
 import { type Death, SimulatedCrash, type MemoryLedger, memoryLedger } from "../../support/memory-ledger.ts";
 import { OWNER } from "../../support/plane-dependencies.ts";
 import {

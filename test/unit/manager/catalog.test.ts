@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { createCatalog } from "../../../services/manager/personas/catalog.ts";
 import type { SharedState } from "../../../services/manager/shared-state.ts";
-import { PersonasAnswer } from "../../../shared/protocol/api/manager-shapes.ts";
-import { zodClosure } from "../../../shared/protocol/contract/zod-schema.ts";
+import { PersonasAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
+import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 
 const ownerOf = (letter: string): string => `u_${letter.repeat(26)}`;
 

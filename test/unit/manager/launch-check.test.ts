@@ -5,8 +5,8 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { type LaunchHost, checkPersona } from "../../../services/manager/personas/launch-check.ts";
 import { PROGRAMS } from "../../../services/manager/runner/programs.ts";
-import { parsePersona } from "../../../shared/agents/persona-file.ts";
-import type { PresetName } from "../../../shared/agents/persona.ts";
+import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { present } from "../../support/named.ts";
 
 type Machine = Partial<LaunchHost> & {

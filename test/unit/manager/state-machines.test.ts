@@ -9,7 +9,7 @@ import {
   NameRow,
   changeLaunch,
   changeName,
-} from "../../../shared/protocol/ledger/agent-rows.ts";
+} from "../../../shared/agents/rows.ts";
 
 const executor = { instanceId: "first", processEpoch: 1 };
 const claimant = {

@@ -14,8 +14,8 @@ import {
   objectMeta,
   parseAck,
   sys,
-} from "../../../shared/protocol/base/broker-subjects.ts";
-import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../../shared/protocol/base/errors.ts";
+} from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { nearMissText } from "../../support/near-miss.ts";
 
 test("builds the expected API subjects", () => {

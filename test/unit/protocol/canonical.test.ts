@@ -12,7 +12,7 @@ import {
   digestOf,
   isBounded,
   nonJsonPath,
-} from "../../../shared/protocol/base/canonical.ts";
+} from "../../../shared/core/contract/canonical.ts";
 import { refusal } from "../../support/refusal.ts";
 
 type Vectors = {

@@ -10,11 +10,11 @@ import {
   containsCapability,
   grantedCapabilities,
   parseCapability,
-} from "../../../shared/protocol/endpoint/capabilities.ts";
-import { ActorGrantArgs } from "../../../shared/protocol/api/auth-shapes.ts";
-import { MintArgs } from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { Scope } from "../../../shared/protocol/endpoint/views.ts";
-import { AclRow } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { ActorGrantArgs } from "../../../shared/identity/contract/shapes.ts";
+import { MintArgs } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const ECHO = "com.example.echo";

@@ -9,8 +9,8 @@ import {
   effectiveConfig,
   registryKey,
   replayWindowMs,
-} from "../../../shared/protocol/chat/channel-config.ts";
-import { isChannelPattern } from "../../../shared/protocol/base/channels.ts";
+} from "../../../shared/messaging/contract/channel-config.ts";
+import { isChannelPattern } from "../../../shared/core/contract/channels.ts";
 import { channels } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -14,7 +14,7 @@ import {
   isFamily,
   matches,
   sanitizeToken,
-} from "../../../shared/protocol/base/channels.ts";
+} from "../../../shared/core/contract/channels.ts";
 import { patterns, smallChannels } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -13,7 +13,7 @@ import {
   SESSION_EDGES,
   chatKey,
   mayMove,
-} from "../../../shared/protocol/ledger/chat-rows.ts";
+} from "../../../shared/identity/rows/chat-sessions.ts";
 
 const OWNER = `u_${"a".repeat(26)}`;
 const UID = "abcdefghijklmnopqrstuvwxyz";

@@ -1,14 +1,14 @@
 /** The checks that a responder runs before a handler, and their order (§13.2, §13.3). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {
   type CommandContract,
   checkClass,
   checkDigests,
   checkDeadlineAndGoalId,
-} from "../../../shared/protocol/endpoint/check-contract.ts";
-import { type CheckedRequest, checkRequest } from "../../../shared/protocol/endpoint/check-request.ts";
+} from "../../../shared/endpoints/contract/wire/check-contract.ts";
+import { type CheckedRequest, checkRequest } from "../../../shared/endpoints/contract/wire/check-request.ts";
 import {
   type AuthzMode,
   type CallAddress,
@@ -17,8 +17,8 @@ import {
   type TargetBlock,
   endpointSubjects,
   parseRequestSubject,
-} from "../../../shared/protocol/endpoint/grammar.ts";
-import { type RequestFrame, readRequest } from "../../../shared/protocol/endpoint/read-envelope.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { type RequestFrame, readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { MODES } from "../../support/endpoint-subjects.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";

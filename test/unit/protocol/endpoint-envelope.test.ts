@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../shared/protocol/base/errors.ts";
-import { DetailKind, isExtensionCode } from "../../../shared/protocol/endpoint/error-codes.ts";
+import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../shared/core/contract/errors.ts";
+import { DetailKind, isExtensionCode } from "../../../shared/endpoints/contract/wire/error-codes.ts";
 import {
   EndpointEvent,
   EndpointReply,
@@ -13,8 +13,8 @@ import {
   authDigest,
   errorReply,
   replyError,
-} from "../../../shared/protocol/endpoint/envelope.ts";
-import { readEvent, readReply, readRequest } from "../../../shared/protocol/endpoint/read-envelope.ts";
+} from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { readEvent, readReply, readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
 import { nearMiss, nearMissBytes } from "../../support/near-miss.ts";
 import { runs } from "../../support/seeded.ts";
 

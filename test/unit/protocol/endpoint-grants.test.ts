@@ -1,17 +1,17 @@
 /** An endpoint permission matches only the request form that it was built for (§13.2, §13.9). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { permissionsOf } from "../../../shared/grants/permissions.ts";
-import { sub } from "../../../shared/grants/row.ts";
-import { matches } from "../../../shared/protocol/base/channels.ts";
+import { permissionsOf } from "../../../shared/profiles/permissions.ts";
+import { sub } from "../../../shared/core/contract/permission-row.ts";
+import { matches } from "../../../shared/core/contract/channels.ts";
 import {
   type CallAddress,
   type Caller,
   Rail,
   type TargetBlock,
   endpointSubjects,
-} from "../../../shared/protocol/endpoint/grammar.ts";
-import { planeGrants, planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { planeGrants, planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import { MODES, addresses, callers, nonces } from "../../support/endpoint-subjects.ts";
 import { refusal } from "../../support/refusal.ts";
 

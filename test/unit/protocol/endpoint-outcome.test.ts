@@ -1,16 +1,16 @@
 /** Outcomes at the responder and caller (§13.3), and reply validation (§13.2). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { Outcome } from "../../../shared/protocol/base/errors.ts";
-import { type AwaitedCall, readAnswer } from "../../../shared/protocol/endpoint/answer.ts";
-import { EndpointReply } from "../../../shared/protocol/endpoint/envelope.ts";
-import { deriveReply } from "../../../shared/protocol/endpoint/grammar.ts";
+import type { Outcome } from "../../../shared/core/contract/errors.ts";
+import { type AwaitedCall, readAnswer } from "../../../shared/endpoints/contract/wire/answer.ts";
+import { EndpointReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { deriveReply } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import {
   type CallObservation,
   type DispatchStage,
   outcomeOf,
   responderOutcome,
-} from "../../../shared/protocol/endpoint/outcome.ts";
+} from "../../../shared/endpoints/contract/wire/outcome.ts";
 import { nearMissBytes, nearMissText } from "../../support/near-miss.ts";
 
 const OUTCOMES = ["executed", "not-executed", "unknown"] as const;

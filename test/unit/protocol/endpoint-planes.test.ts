@@ -1,7 +1,7 @@
 /** Plane subjects and reserved event and fact topics (§13.2). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type PlaneAddress, parsePlaneSubject, planeSubject } from "../../../shared/protocol/endpoint/planes.ts";
+import { type PlaneAddress, parsePlaneSubject, planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
 import {
   type EventTopic,
   type FactTopic,
@@ -9,7 +9,7 @@ import {
   factTopic,
   parseEventTopic,
   parseFactTopic,
-} from "../../../shared/protocol/endpoint/topics.ts";
+} from "../../../shared/endpoints/contract/wire/topics.ts";
 import { lifecycleUids, principals, spaces } from "../../support/arbitraries.ts";
 import { blocks, commands, endpoints, epochs, ids } from "../../support/endpoint-subjects.ts";
 import { expectTotal, nearMissText } from "../../support/near-miss.ts";

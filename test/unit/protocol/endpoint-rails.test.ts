@@ -14,8 +14,8 @@ import {
   isDeclarableCommand,
   parseReplySubject,
   parseRequestSubject,
-} from "../../../shared/protocol/endpoint/grammar.ts";
-import { matches } from "../../../shared/protocol/base/channels.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { matches } from "../../../shared/core/contract/channels.ts";
 import { spaces } from "../../support/arbitraries.ts";
 import {
   MODES,

@@ -1,7 +1,7 @@
 /** Subjects and envelopes of the legacy endpoint rail (§13.2, §13.3). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {
   AuthzMode,
   type Caller,
@@ -11,8 +11,13 @@ import {
   endpointToken,
   parseReplySubject,
   parseRequestSubject,
-} from "../../../shared/protocol/endpoint/grammar.ts";
-import { EndpointReply, EndpointRequest, errorReply, replyError } from "../../../shared/protocol/endpoint/envelope.ts";
+} from "../../../shared/endpoints/contract/wire/grammar.ts";
+import {
+  EndpointReply,
+  EndpointRequest,
+  errorReply,
+  replyError,
+} from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { lifecycleUids, principals, spaces } from "../../support/arbitraries.ts";
 import { nearMiss, nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";

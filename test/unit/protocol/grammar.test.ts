@@ -1,6 +1,6 @@
 /** What each grammar pattern accepts and rejects, and that it runs in linear time. */
 import { describe, expect, test } from "vitest";
-import * as grammar from "../../../shared/protocol/base/grammar.ts";
+import * as grammar from "../../../shared/core/contract/grammar.ts";
 
 const uid = "abcdefghijklmnopqrstuvwxyz";
 

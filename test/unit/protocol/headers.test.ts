@@ -1,8 +1,8 @@
 /** The stored-copy rule: any of the four native headers, in any case, with any value. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Header, PROVENANCE_HEADERS, hasProvenance } from "../../../shared/protocol/base/headers.ts";
-import { readDelivery } from "../../../shared/protocol/chat/message.ts";
+import { Header, PROVENANCE_HEADERS, hasProvenance } from "../../../shared/core/contract/headers.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 
 const NATIVE = ["Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp"];
 

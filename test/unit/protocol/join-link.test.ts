@@ -1,8 +1,8 @@
 /** Join link parsing (§10) and secret handling. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CotalError } from "../../../shared/protocol/base/errors.ts";
-import { type JoinLink, formatJoinLink, parseJoinLink } from "../../../shared/protocol/chat/join-link.ts";
+import { CotalError } from "../../../shared/core/contract/errors.ts";
+import { type JoinLink, formatJoinLink, parseJoinLink } from "../../../shared/identity/contract/join-link.ts";
 import { channels, spaces } from "../../support/arbitraries.ts";
 import { nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";

@@ -1,14 +1,14 @@
 /** Parsing and fingerprinting submissions, and the states of a goal. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { canonicalDigest, digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { badRequest } from "../../../shared/protocol/base/errors.ts";
-import { DEFAULT_CEILING } from "../../../shared/protocol/contract/declare.ts";
-import { factError } from "../../../shared/protocol/journal/facts.ts";
-import { fingerprintOf } from "../../../shared/protocol/journal/fingerprint.ts";
-import { GOAL_STATES, TERMINAL_STATES, goalMayMove } from "../../../shared/protocol/journal/goal.ts";
-import { parseStrictJson } from "../../../shared/protocol/journal/strict-json.ts";
-import { executorSubjects, parseExecutorRequest } from "../../../shared/protocol/journal/subjects.ts";
+import { canonicalDigest, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { DEFAULT_CEILING } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { factError } from "../../../shared/actions/contract/facts.ts";
+import { fingerprintOf } from "../../../shared/actions/contract/fingerprint.ts";
+import { GOAL_STATES, TERMINAL_STATES, goalMayMove } from "../../../shared/actions/contract/goal.ts";
+import { parseStrictJson } from "../../../shared/actions/contract/strict-json.ts";
+import { executorSubjects, parseExecutorRequest } from "../../../shared/actions/contract/subjects.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const parse = (text: string, limits = {}): unknown =>

@@ -1,8 +1,8 @@
 /** Schemas and keys of identity ledger rows. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { readHead } from "../../../shared/ledger/transitions.ts";
-import { principal } from "../../../shared/protocol/base/principals.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
 import {
   AclRow,
   ActivationStage,
@@ -12,7 +12,7 @@ import {
   HeadRow,
   UidRow,
   ledgerKey,
-} from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/identity/rows/ledger.ts";
 import { channels, lifecycleUids, principals } from "../../support/arbitraries.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { failure } from "../../support/refusal.ts";

@@ -1,7 +1,7 @@
 /** Plane liveness as a caller grades it (§6.1), and the shapes of anycast takes (§8.1). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Plane } from "../../../shared/protocol/base/subjects.ts";
+import { Plane } from "../../../shared/core/contract/subjects.ts";
 import {
   AnycastNotice,
   AnycastStatus,
@@ -10,13 +10,13 @@ import {
   TakeRequest,
   anycastKey,
   epochToken,
-} from "../../../shared/protocol/chat/anycast.ts";
+} from "../../../shared/messaging/contract/anycast.ts";
 import {
   LivenessAnswer,
   type LivenessGrade,
   type ProbeOutcome,
   gradeLiveness,
-} from "../../../shared/protocol/chat/liveness.ts";
+} from "../../../shared/messaging/contract/liveness.ts";
 import { nearMissBytes } from "../../support/near-miss.ts";
 
 const reply = (value: unknown): ProbeOutcome => ({

@@ -4,14 +4,14 @@ import { join } from "node:path";
 import { Ajv } from "ajv";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { parseSubject } from "../../../shared/protocol/base/subjects.ts";
+import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import {
   CotalMessage,
   type ReadResult,
   RejectReason,
   checkMessage,
   readDelivery,
-} from "../../../shared/protocol/chat/message.ts";
+} from "../../../shared/messaging/contract/message.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";

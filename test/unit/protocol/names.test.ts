@@ -10,7 +10,7 @@ import {
   roleDurable,
   spaceNames,
   transferBucket,
-} from "../../../shared/protocol/base/names.ts";
+} from "../../../shared/core/contract/names.ts";
 import { lifecycleUids, principals, roles, spaces } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -1,8 +1,8 @@
 /** Validation of message parts on send and on receipt. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { digestOf } from "../../../shared/protocol/base/canonical.ts";
-import { Part, checkParts, isPart, text, verifyArtifact } from "../../../shared/protocol/chat/parts.ts";
+import { digestOf } from "../../../shared/core/contract/canonical.ts";
+import { Part, checkParts, isPart, text, verifyArtifact } from "../../../shared/messaging/contract/parts.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";

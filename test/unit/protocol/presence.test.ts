@@ -13,7 +13,7 @@ import {
   checkMeta,
   checkName,
   readPresence,
-} from "../../../shared/protocol/chat/presence.ts";
+} from "../../../shared/messaging/contract/presence.ts";
 import { nearMiss } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";

@@ -1,8 +1,8 @@
 /** A principal has two encodings. Its tokens are rejected, never sanitised. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { CONN_ID, DERIVED_OWNER_TOKEN } from "../../../shared/protocol/base/grammar.ts";
-import { inboxGrant, inboxPrefix } from "../../../shared/protocol/base/broker-subjects.ts";
+import { CONN_ID, DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { inboxGrant, inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
 import {
   OPEN_OWNER,
   connId,
@@ -17,9 +17,9 @@ import {
   parseDotForm,
   principal,
   samePrincipal,
-} from "../../../shared/protocol/base/principals.ts";
-import { dlvDurable, dmDurable } from "../../../shared/protocol/base/names.ts";
-import { parseSubject, spaceSubjects } from "../../../shared/protocol/base/subjects.ts";
+} from "../../../shared/core/contract/principals.ts";
+import { dlvDurable, dmDurable } from "../../../shared/core/contract/names.ts";
+import { parseSubject, spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { lifecycleUids, principals } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -7,8 +7,13 @@ import {
   DeprovisionCompleteArgs,
   LimitsSetArgs,
   MintArgs,
-} from "../../../shared/protocol/api/provisioner-shapes.ts";
-import { DmHistoryArgs, FrontierArgs, HistoryArgs, RosterArgs } from "../../../shared/protocol/api/reads-shapes.ts";
+} from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import {
+  DmHistoryArgs,
+  FrontierArgs,
+  HistoryArgs,
+  RosterArgs,
+} from "../../../shared/messaging/contract/reads-shapes.ts";
 
 const mint = {
   profile: "agent",

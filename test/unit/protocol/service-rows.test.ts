@@ -1,26 +1,30 @@
 /** Service records: registration, browse index, governance head and record kinds. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import { type CommandDeclaration } from "../../../shared/protocol/contract/declare.ts";
-import { attachmentBytes, droppedBindings, governedBindings } from "../../../shared/protocol/contract/traits.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { endpointKey } from "../../../shared/protocol/ledger/endpoint-rows.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
+import {
+  attachmentBytes,
+  droppedBindings,
+  governedBindings,
+} from "../../../shared/endpoints/contract/schema/traits.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import {
   RECORD_KINDS,
   isSplit,
   parseRecordKey,
   recordFilter,
   recordKey,
-} from "../../../shared/protocol/ledger/record-kinds.ts";
-import { ledgerKey } from "../../../shared/protocol/ledger/rows.ts";
+} from "../../../shared/endpoints/rows/record-kinds.ts";
+import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import {
   type GovernChange,
   GovernRow,
   RegistrationSpec,
   RegistrationStatus,
   nextGovernanceHead,
-} from "../../../shared/protocol/ledger/service-rows.ts";
+} from "../../../shared/endpoints/rows/instances.ts";
 import { lifecycleUids, principals } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -1,9 +1,9 @@
 /** Space settings and an agent's three channel lists (§9). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { channelLists } from "../../../shared/protocol/chat/acl-lists.ts";
-import { contains } from "../../../shared/protocol/base/channels.ts";
-import { DEFAULT_LIMITS, SpaceSettings } from "../../../shared/protocol/chat/space-settings.ts";
+import { channelLists } from "../../../shared/messaging/contract/acl-lists.ts";
+import { contains } from "../../../shared/core/contract/channels.ts";
+import { DEFAULT_LIMITS, SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
 import { patterns } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

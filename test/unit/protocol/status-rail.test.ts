@@ -1,15 +1,15 @@
 /** Instance status reports: subject, filter and schema (§13.2). */
 import { describe, expect, test } from "vitest";
-import { parsePlaneSubject, planeGrants } from "../../../shared/protocol/endpoint/planes.ts";
-import { protocolFindings } from "../../../shared/protocol/endpoint/protocol-findings.ts";
-import type { ListedEndpoint } from "../../../shared/protocol/api/reads-shapes.ts";
+import { parsePlaneSubject, planeGrants } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
+import type { ListedEndpoint } from "../../../shared/messaging/contract/reads-shapes.ts";
 import {
   MAX_STATUS_BYTES,
   parseStatusSubject,
   readStatusReport,
   statusReportFilter,
   statusSubject,
-} from "../../../shared/protocol/endpoint/status-rail.ts";
+} from "../../../shared/endpoints/contract/wire/status-rail.ts";
 
 const UID = "i".repeat(26);
 const source = { endpoint: "com.example.echo", instanceId: UID, epoch: 4 };

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { isChannel } from "../../../shared/protocol/base/channels.ts";
-import { type Principal } from "../../../shared/protocol/base/principals.ts";
+import { isChannel } from "../../../shared/core/contract/channels.ts";
+import { type Principal } from "../../../shared/core/contract/principals.ts";
 import {
   LIVE_QUEUE,
   Plane,
@@ -16,7 +16,7 @@ import {
   parseTake,
   spaceSubjects,
   spaceToken,
-} from "../../../shared/protocol/base/subjects.ts";
+} from "../../../shared/core/contract/subjects.ts";
 import { channels, principals, roles, spaces } from "../../support/arbitraries.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -1,15 +1,15 @@
 /** The check reports abandoned instance gates, but not registrations in progress (A.08). */
 import { describe, expect, test } from "vitest";
-import { servingDeps } from "../../../services/auth/plane/serving.ts";
+import { servingDeps } from "../../../services/auth/plane/instances.ts";
 import { endpointGates } from "../../../services/provisioner/check/endpoint-gates.ts";
 import {
   activateInstance,
   renewInstance,
   revokeAuthority,
   stageInstance,
-} from "../../../shared/ledger/authority/operations.ts";
-import { bindAuthority } from "../../../shared/ledger/authority/records.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+} from "../../../shared/identity/server/authority/operations.ts";
+import { bindAuthority } from "../../../shared/identity/server/authority/records.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { memoryLedger } from "../../support/memory-ledger.ts";
 import { NOW_MS, OWNER, memoryPlaneDeps } from "../../support/plane-dependencies.ts";
 import { ENDPOINT, assigned, registered, servingOver, userKey } from "../../support/serving-dependencies.ts";

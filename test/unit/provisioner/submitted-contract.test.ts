@@ -2,19 +2,19 @@
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { readSubmittedContract } from "../../../services/provisioner/serving/submitted-contract.ts";
-import { type Artifact, artifactOf } from "../../../shared/protocol/contract/artifact.ts";
+import { readSubmittedContract } from "../../../services/provisioner/endpoints/submitted-contract.ts";
+import { type Artifact, artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
 import {
   type Closure,
   type SchemaClosure,
   documentClosure,
   schemaClosure,
-} from "../../../shared/protocol/contract/closure.ts";
-import { compileContract, contractDocument } from "../../../shared/protocol/contract/contract.ts";
-import type { ClusterDeclaration } from "../../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { VOID } from "../../../shared/protocol/contract/zod-schema.ts";
-import { RESERVED_COMMANDS } from "../../../shared/protocol/endpoint/names.ts";
+} from "../../../shared/endpoints/contract/schema/closure.ts";
+import { compileContract, contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
+import type { ClusterDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { RESERVED_COMMANDS } from "../../../shared/endpoints/contract/wire/names.ts";
 import { failure } from "../../support/refusal.ts";
 import { heapMiB } from "../../support/process-usage.ts";
 

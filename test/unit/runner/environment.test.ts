@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { prepareCommand } from "../../../services/manager/runner/command.ts";
 import type { Launch } from "../../../services/manager/runner/control/protocol.ts";
-import { parsePersona } from "../../../shared/agents/persona-file.ts";
+import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 
 type Setup = { readonly env?: Record<string, string>; readonly files?: Record<string, object> };
 

@@ -9,7 +9,7 @@ import { createRedactor } from "../../../services/manager/runner/secrets/redact.
 import { applyRules } from "../../../services/manager/runner/turns/rules.ts";
 import { describeToolCall, headingOf } from "../../../services/manager/runner/turns/tool-call-text.ts";
 import { readToolCall } from "../../../services/manager/runner/turns/tool-call.ts";
-import { formatPersona, parsePersona } from "../../../shared/agents/persona-file.ts";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-rules-")));
 const cwd = join(root, ".cotal", "work");

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { PROFILES } from "../../../shared/grants/matrix.ts";
+import { PROFILES } from "../../../shared/profiles/matrix.ts";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import { generateConfiguration } from "../../../scripts/generate/configuration.ts";
 import { type Generator, staleFiles, writeFiles } from "../../../scripts/generate/generated.ts";

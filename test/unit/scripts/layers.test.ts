@@ -13,7 +13,7 @@ describe("the layer check", () => {
     [
       "a service importing a library",
       "services/auth/edge/a.ts",
-      `import { x } from "../../../shared/daemon/health.ts";`,
+      `import { x } from "../../../shared/daemon/process/health.ts";`,
     ],
     ["the toolkit importing both sides", "shared/endpoint/a.ts", `import "../client/a.ts"; import "../serve/a.ts";`],
     ["cli importing the launcher", "cli/up.ts", `import { x } from "../launcher/main.ts";`],

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { KNOWN, digestOf, findLeaks, leaksIn } from "../../../scripts/test/secrets.ts";
-import { type BearerClaims, bearerSigner, newBearerJwk, signBearer } from "../../../shared/trust/bearer.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
-import { signedJwt } from "../../../shared/trust/nats-jwt.ts";
+import { type BearerClaims, bearerSigner, newBearerJwk, signBearer } from "../../../shared/identity/keys/bearer.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
+import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
 
 const NOBODY: ReadonlySet<string> = new Set();
 const kinds = (text: string, known = NOBODY): string[] => leaksIn(text, known, "x").map(({ kind }) => kind);

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { PRINTED_FOLDER } from "../../../scripts/test/secrets.ts";
 import { projects } from "../../../scripts/test/suites.ts";
 import { parseTally, summary, withExit } from "../../../scripts/test/tally.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const folders: string[] = [];

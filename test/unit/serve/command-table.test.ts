@@ -1,9 +1,9 @@
 /** A contract that cannot be honoured is rejected before the first request. */
 import { describe, expect, test } from "vitest";
-import { compileContract } from "../../../shared/protocol/contract/contract.ts";
-import type { ClusterDeclaration, CommandDeclaration } from "../../../shared/protocol/contract/declare.ts";
-import { createValidators } from "../../../shared/protocol/contract/validators.ts";
-import { servedCommands } from "../../../shared/serve/command-table.ts";
+import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
+import type { ClusterDeclaration, CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { servedCommands } from "../../../shared/endpoints/server/command-table.ts";
 import { MODES } from "../../support/endpoint-subjects.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import { deliveryLane } from "../../../services/delivery/endpoint.ts";
 import { provisionerLane } from "../../../services/provisioner/endpoint.ts";
-import { DeliveryCommand, ProvisionerCommand, ReadCommand } from "../../../shared/grants/commands.ts";
-import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/grants/matrix.ts";
-import { createConcurrencySlots } from "../../../shared/serve/concurrency-slots.ts";
+import { DeliveryCommand, ProvisionerCommand, ReadCommand } from "../../../shared/core/contract/command-names.ts";
+import { type BuiltProfile, PROFILES, profileRows } from "../../../shared/profiles/matrix.ts";
+import { createConcurrencySlots } from "../../../shared/endpoints/server/concurrency-slots.ts";
 
 describe("concurrency slots", () => {
   const alone = { owner: "u_one", actor: "a" };

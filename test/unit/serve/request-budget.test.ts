@@ -1,8 +1,8 @@
 /** The per-caller request budget, on a fake clock. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { createCpuMeter } from "../../../shared/serve/cpu-meter.ts";
-import { type RequestKind, createRequestBudget } from "../../../shared/serve/request-budget.ts";
-import { maxRequestBytes, provenSender } from "../../../shared/service/request-limits.ts";
+import { createCpuMeter } from "../../../shared/endpoints/server/cpu-meter.ts";
+import { type RequestKind, createRequestBudget } from "../../../shared/endpoints/server/request-budget.ts";
+import { maxRequestBytes, provenSender } from "../../../shared/daemon/request-limits.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

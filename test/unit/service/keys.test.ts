@@ -11,11 +11,11 @@ import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
 import { ensureKeyFolder, publishKeyFolders, signingDaemons } from "../../../services/trust/daemon-trust.ts";
 import { ensureSystemCredentials } from "../../../services/trust/delivery-trust.ts";
 import { ensureSpaceTrust, publishSpace } from "../../../services/trust/space-trust.ts";
-import { nowSeconds } from "../../../shared/service/identity.ts";
-import { type DaemonKeys, readRequesterKeys } from "../../../shared/service/keys.ts";
-import { DAEMON_NAMES, type DaemonName, daemonVariable } from "../../../shared/trust/daemons.ts";
-import { ProvisionerFile, trustPaths } from "../../../shared/trust/folder.ts";
-import { keyFolder } from "../../../shared/trust/daemon-folder.ts";
+import { nowSeconds } from "../../../shared/daemon/identity.ts";
+import { type DaemonKeys, readRequesterKeys } from "../../../shared/daemon/keys.ts";
+import { DAEMON_NAMES, type DaemonName, daemonVariable } from "../../../shared/identity/keys/daemons.ts";
+import { ProvisionerFile, trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { keyFolder } from "../../../shared/identity/keys/daemon-folder.ts";
 import { ensureRequesterCredentials } from "../../../services/trust/requester-trust.ts";
 
 const READERS: Partial<Record<DaemonName, (pattern: string, space: string) => DaemonKeys>> = {

@@ -1,10 +1,10 @@
 /** The SV1 encoding: golden vectors, round trips, and damaged or random input. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Codec, decode, encode } from "../../../shared/protocol/serving/codec.ts";
-import { servingKey } from "../../../shared/protocol/serving/keys.ts";
-import * as records from "../../../shared/protocol/serving/records.ts";
-import { Refusal } from "../../../shared/protocol/serving/refusals.ts";
+import { type Codec, decode, encode } from "../../../shared/serving/contract/codec.ts";
+import { servingKey } from "../../../shared/serving/rows/keys.ts";
+import * as records from "../../../shared/serving/rows/records.ts";
+import { Refusal } from "../../../shared/serving/contract/refusals.ts";
 import { runs } from "../../support/seeded.ts";
 import vectors from "../../vectors/sv1.json" with { type: "json" };
 

@@ -1,8 +1,8 @@
 /** The byte layouts in the guide are those of the codec. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { decode } from "../../../shared/protocol/serving/codec.ts";
-import { Proof, Read, Send, sha256 } from "../../../shared/protocol/serving/records.ts";
+import { decode } from "../../../shared/serving/contract/codec.ts";
+import { Proof, Read, Send, sha256 } from "../../../shared/serving/rows/records.ts";
 
 const guide = readFileSync(new URL("../../../docs/guides/serving.md", import.meta.url), "utf8");
 

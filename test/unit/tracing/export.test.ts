@@ -1,8 +1,8 @@
 /** The `OTEL_*` settings, and the exporter against a local receiver. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { createOtlpTracer } from "../../../shared/tracing/otlp.ts";
-import { exportProtocol } from "../../../shared/tracing/settings.ts";
-import type { Tracer } from "../../../shared/tracing/types.ts";
+import { createOtlpTracer } from "../../../shared/core/tracing/otlp.ts";
+import { exportProtocol } from "../../../shared/core/tracing/settings.ts";
+import type { Tracer } from "../../../shared/core/tracing/types.ts";
 import { type OtlpReceiver, startOtlpReceiver } from "../../support/otlp-receiver.ts";
 import { until } from "../../support/until.ts";
 

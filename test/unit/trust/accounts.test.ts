@@ -1,10 +1,10 @@
 /** Decoded JWTs of the operator and a space's three accounts. */
 import { type Account, type Activation, type Operator, decode } from "@nats-io/jwt";
 import { describe, expect, test } from "vitest";
-import { SYSTEM_EXPORT, storeExports } from "../../../shared/grants/exports.ts";
-import { type CalloutAccount, operatorJwt, spaceAccounts, systemJwt } from "../../../shared/trust/accounts.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
-import { newCurveKey } from "../../../shared/trust/xkey.ts";
+import { SYSTEM_EXPORT, storeExports } from "../../../shared/core/contract/exports.ts";
+import { type CalloutAccount, operatorJwt, spaceAccounts, systemJwt } from "../../../shared/profiles/accounts.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
+import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { failure } from "../../support/refusal.ts";
 
 const operator = newKey("operator");

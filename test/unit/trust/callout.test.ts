@@ -12,11 +12,11 @@ import {
   allowResponse,
   denyResponse,
   readCalloutRequest,
-} from "../../../shared/trust/callout.ts";
-import { keyFromSeed, newKey } from "../../../shared/trust/keys.ts";
-import { type Claims, signedJwt } from "../../../shared/trust/nats-jwt.ts";
-import { SENTINEL_LIFE_SECONDS, sentinelUser } from "../../../shared/trust/sentinel.ts";
-import { newCurveKey } from "../../../shared/trust/xkey.ts";
+} from "../../../shared/identity/keys/callout.ts";
+import { keyFromSeed, newKey } from "../../../shared/core/keys/keys.ts";
+import { type Claims, signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
+import { SENTINEL_LIFE_SECONDS, sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
+import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { nearMiss, nearMissText } from "../../support/near-miss.ts";
 import { refusal } from "../../support/refusal.ts";
 

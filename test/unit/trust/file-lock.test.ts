@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { withFileLock, withFileLockSync } from "../../../shared/trust/file-lock.ts";
-import { CotalError, ErrorCode } from "../../../shared/protocol/base/errors.ts";
+import { withFileLock, withFileLockSync } from "../../../shared/core/keys/file-lock.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 
 const CHILD = join(import.meta.dirname, "..", "..", "support", "lock-child.ts");
 const held = (): CotalError => new CotalError(ErrorCode.Unavailable, "held");

@@ -25,8 +25,8 @@ import {
   trustPaths,
   writePrivate,
   writePrivateInSharedFolder,
-} from "../../../shared/trust/folder.ts";
-import { newKey } from "../../../shared/trust/keys.ts";
+} from "../../../shared/identity/keys/folder.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
 import { refusal } from "../../support/refusal.ts";
 
 function folder(): string {

@@ -3,8 +3,8 @@ import { createHmac } from "node:crypto";
 import { createAccount, createOperator, createUser, fromPublic, fromSeed } from "@nats-io/nkeys";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { keyFromSeed, newKey, verifyNative } from "../../../shared/trust/keys.ts";
-import { ownerToken, staticOwner, systemOwner } from "../../../shared/trust/owner.ts";
+import { keyFromSeed, newKey, verifyNative } from "../../../shared/core/keys/keys.ts";
+import { ownerToken, staticOwner, systemOwner } from "../../../shared/identity/keys/owner.ts";
 import { refusal } from "../../support/refusal.ts";
 import { runs } from "../../support/seeded.ts";
 

@@ -7,10 +7,10 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
 import { renewSpaces } from "../../../services/trust/renewal.ts";
 import { ensureSpaceTrust, publishSpace } from "../../../services/trust/space-trust.ts";
-import { readCredsFile } from "../../../shared/trust/creds.ts";
-import { DeliveryFile } from "../../../shared/trust/delivery-folder.ts";
-import { trustPaths } from "../../../shared/trust/folder.ts";
-import { LIFETIME_LIMIT, limitLifetime } from "../../../shared/trust/lifetimes.ts";
+import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { DeliveryFile } from "../../../shared/identity/keys/delivery-folder.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { LIFETIME_LIMIT, limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
 import { sourceFile } from "../../support/programs.ts";
 
 const NOW = 1_700_000_000;

@@ -2,7 +2,7 @@
 import { createCurve, createUser, fromCurveSeed } from "@nats-io/nkeys";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { MAX_SEALED_BYTES, curveKeyFromSeed, newCurveKey } from "../../../shared/trust/xkey.ts";
+import { MAX_SEALED_BYTES, curveKeyFromSeed, newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { refusal } from "../../support/refusal.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);

@@ -6,16 +6,16 @@
  *    signing (`check-chat.ts`, `../check.ts`).
  * 2. The bearer expires with the ID token, the session or the root credential, or after 900 s, whichever is first.
  */
-import { rootCredentialId } from "../../../../shared/ledger/credentials/root.ts";
-import { readRow } from "../../../../shared/ledger/store.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import type { ChatHolderRow } from "../../../../shared/protocol/ledger/chat-rows.ts";
-import { HeadRow, ledgerKey } from "../../../../shared/protocol/ledger/rows.ts";
-import { type BearerSigner, MAX_BEARER_SECONDS, signBearer } from "../../../../shared/trust/bearer.ts";
-import { base64url } from "../../../../shared/trust/nats-jwt.ts";
+import { rootCredentialId } from "../../../../shared/identity/server/credentials/root.ts";
+import { readRow } from "../../../../shared/identity/server/store.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { ChatHolderRow } from "../../../../shared/identity/rows/chat-sessions.ts";
+import { HeadRow, ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
+import { type BearerSigner, MAX_BEARER_SECONDS, signBearer } from "../../../../shared/identity/keys/bearer.ts";
+import { base64url } from "../../../../shared/core/keys/nats-jwt.ts";
 import type { Authority, AuthRejection } from "../authority-type.ts";
 import { type ChatDeps, principalOf } from "./dependencies.ts";
-import { limitLifetime } from "../../../../shared/trust/lifetimes.ts";
+import { limitLifetime } from "../../../../shared/core/keys/lifetimes.ts";
 
 export type ChatSigner = {
   readonly authority: Pick<Authority, "check">;

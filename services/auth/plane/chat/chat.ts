@@ -1,7 +1,7 @@
 /** The operations behind the chat routes. A chat session is a temporary actor delegated from a user's own grant. */
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import type { ChatHolderRow, ChatSession } from "../../../../shared/protocol/ledger/chat-rows.ts";
-import { createKeyedTaskQueue } from "../../../../shared/ledger/keyed-queue.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { ChatHolderRow, ChatSession } from "../../../../shared/identity/rows/chat-sessions.ts";
+import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import { type ChatBearer, type ChatSigner, chatBearer } from "./bearer.ts";
 import { openChat } from "./open.ts";
 import { type ChatDeps, type ChatHolderKey, readHolder } from "./dependencies.ts";

@@ -4,10 +4,10 @@
  * Invariant: the check passes only if the session is active, unexpired and has the bearer's lifecycle, its holder row
  * is active, the user's own grant is unchanged since it was opened, and the bearer has no view or scope.
  */
-import type { Row } from "../../../../shared/ledger/store.ts";
-import { type CotalError, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import { ErrorCode } from "../../../../shared/protocol/base/errors.ts";
-import type { ActorRow } from "../../../../shared/protocol/ledger/actor-rows.ts";
+import type { Row } from "../../../../shared/identity/server/store.ts";
+import { type CotalError, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import type { ActorRow } from "../../../../shared/identity/rows/actors.ts";
 import type { BearerAct } from "../authority-type.ts";
 import type { PlaneDeps } from "../dependencies.ts";
 import { readChatParent, samePin } from "./parent.ts";

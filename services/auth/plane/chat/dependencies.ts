@@ -2,11 +2,11 @@
  * Dependencies, reads and state transitions for chat sessions (§10). Each session has a holder row, keyed by the hash
  * of its secret, and a session row, keyed by its lifecycle UID.
  */
-import type { Row } from "../../../../shared/ledger/store.ts";
-import { readRow } from "../../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode, Outcome } from "../../../../shared/protocol/base/errors.ts";
-import { type Principal, dotForm, principal } from "../../../../shared/protocol/base/principals.ts";
-import type { ActorRow } from "../../../../shared/protocol/ledger/actor-rows.ts";
+import type { Row } from "../../../../shared/identity/server/store.ts";
+import { readRow } from "../../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../../shared/core/contract/errors.ts";
+import { type Principal, dotForm, principal } from "../../../../shared/core/contract/principals.ts";
+import type { ActorRow } from "../../../../shared/identity/rows/actors.ts";
 import {
   type ChatEnd,
   ChatHolderRow,
@@ -17,7 +17,7 @@ import {
   SESSION_EDGES,
   chatKey,
   mayMove,
-} from "../../../../shared/protocol/ledger/chat-rows.ts";
+} from "../../../../shared/identity/rows/chat-sessions.ts";
 import type { LedgerPage, PlaneDeps } from "../dependencies.ts";
 
 export type ChatDeps = PlaneDeps & {

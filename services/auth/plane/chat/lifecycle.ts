@@ -8,13 +8,13 @@
  *    just before the gate opens. If it is marked, activation stops. If it is marked later, the lifecycle already
  *    exists, and the retirement finds and ends it.
  */
-import { activate } from "../../../../shared/ledger/lifecycle/activation.ts";
-import { recordRootCredential } from "../../../../shared/ledger/credentials/record.ts";
-import { rootCredentialId } from "../../../../shared/ledger/credentials/root.ts";
-import { createOrRead } from "../../../../shared/ledger/store.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import type { ChatSession } from "../../../../shared/protocol/ledger/chat-rows.ts";
-import { AclRow, ledgerKey } from "../../../../shared/protocol/ledger/rows.ts";
+import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
+import { recordRootCredential } from "../../../../shared/identity/server/credentials/record.ts";
+import { rootCredentialId } from "../../../../shared/identity/server/credentials/root.ts";
+import { createOrRead } from "../../../../shared/identity/server/store.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { ChatSession } from "../../../../shared/identity/rows/chat-sessions.ts";
+import { AclRow, ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
 import { aclOf } from "../acl.ts";
 import { activationRequestFor } from "../activation.ts";
 import type { PlaneDeps } from "../dependencies.ts";

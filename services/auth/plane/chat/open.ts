@@ -12,18 +12,18 @@
  *    and a retired hash can never be reused.
  * 3. A request rejected before the holder row is created writes nothing.
  */
-import { type Row, createOrRead } from "../../../../shared/ledger/store.ts";
-import { canonicalDigest } from "../../../../shared/protocol/base/canonical.ts";
-import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import { MAX_NAME_LENGTH } from "../../../../shared/protocol/base/grammar.ts";
-import { generateLifecycleUid, encodeToken } from "../../../../shared/protocol/base/principals.ts";
-import { checkName } from "../../../../shared/protocol/chat/presence.ts";
+import { type Row, createOrRead } from "../../../../shared/identity/server/store.ts";
+import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
+import { generateLifecycleUid, encodeToken } from "../../../../shared/core/contract/principals.ts";
+import { checkName } from "../../../../shared/messaging/contract/presence.ts";
 import {
   type ChatHolderRow,
   type ChatSession,
   ChatSessionRow,
   chatKey,
-} from "../../../../shared/protocol/ledger/chat-rows.ts";
+} from "../../../../shared/identity/rows/chat-sessions.ts";
 import { excessPermission, normalisePermissions } from "../envelope.ts";
 import { assertHoldsPlane, retryLedgerConflicts } from "../dependencies.ts";
 import { activateSession } from "./lifecycle.ts";

@@ -5,13 +5,13 @@
  * Invariant: two pins match only if the lifecycle, head revision and entire actor row are the same. A pin that stops
  * matching never matches again.
  */
-import { type Row, readRow } from "../../../../shared/ledger/store.ts";
-import { canonicalDigest } from "../../../../shared/protocol/base/canonical.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import { dotForm, principal } from "../../../../shared/protocol/base/principals.ts";
-import type { ActorRow } from "../../../../shared/protocol/ledger/actor-rows.ts";
-import { CHAT_PARENT, type ChatParentPin } from "../../../../shared/protocol/ledger/chat-rows.ts";
-import { HeadRow, ledgerKey } from "../../../../shared/protocol/ledger/rows.ts";
+import { type Row, readRow } from "../../../../shared/identity/server/store.ts";
+import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { dotForm, principal } from "../../../../shared/core/contract/principals.ts";
+import type { ActorRow } from "../../../../shared/identity/rows/actors.ts";
+import { CHAT_PARENT, type ChatParentPin } from "../../../../shared/identity/rows/chat-sessions.ts";
+import { HeadRow, ledgerKey } from "../../../../shared/identity/rows/ledger.ts";
 import { delegationViolation, readActor } from "../actor-reads.ts";
 import type { ChatLedgerDeps } from "./dependencies.ts";
 

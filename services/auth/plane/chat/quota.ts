@@ -5,14 +5,14 @@
  * 1. Each session takes one slot in its owner's row, under the hash of its secret, so a retried open reuses the slot.
  * 2. A slot is released once, after the session's lifecycle is retired (`retire.ts`).
  */
-import { type Row, readRow } from "../../../../shared/ledger/store.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { type Row, readRow } from "../../../../shared/identity/server/store.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import {
   type ChatHolderRow,
   ChatOwnerRow,
   MAX_CHAT_SLOTS,
   chatKey,
-} from "../../../../shared/protocol/ledger/chat-rows.ts";
+} from "../../../../shared/identity/rows/chat-sessions.ts";
 import { retryLedgerConflicts } from "../dependencies.ts";
 import type { ChatDeps, ChatHolderKey, ChatLedgerDeps } from "./dependencies.ts";
 

@@ -10,9 +10,9 @@
  * 3. Every step is idempotent, so the work can be resumed after a crash.
  * 4. Only the authority plane goes beyond `fenced`. Other auth processes leave the rest to its sweep (`sweep.ts`).
  */
-import type { Row } from "../../../../shared/ledger/store.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import type { ChatHolderRow } from "../../../../shared/protocol/ledger/chat-rows.ts";
+import type { Row } from "../../../../shared/identity/server/store.ts";
+import { CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { ChatHolderRow } from "../../../../shared/identity/rows/chat-sessions.ts";
 import { narrowAcl } from "../acl.ts";
 import { activationRequestFor } from "../activation.ts";
 import { retryLedgerConflicts } from "../dependencies.ts";

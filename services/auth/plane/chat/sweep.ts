@@ -10,10 +10,10 @@
  * 3. A partly opened session may only be slow, so it is marked retired by compare-and-set. If it has made progress
  *    since its row was read, that write fails and the session survives.
  */
-import { pollInterval } from "../../../../shared/async/timings.ts";
-import { isConflict } from "../../../../shared/broker/errors.ts";
-import type { Row } from "../../../../shared/ledger/store.ts";
-import { ChatHolderRow, chatKey } from "../../../../shared/protocol/ledger/chat-rows.ts";
+import { pollInterval } from "../../../../shared/core/async/timings.ts";
+import { isConflict } from "../../../../shared/core/broker/errors.ts";
+import type { Row } from "../../../../shared/identity/server/store.ts";
+import { ChatHolderRow, chatKey } from "../../../../shared/identity/rows/chat-sessions.ts";
 import type { ChatDeps } from "./dependencies.ts";
 import { compactChat, fence, settleFenced } from "./retire.ts";
 

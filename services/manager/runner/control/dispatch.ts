@@ -1,5 +1,5 @@
 /** Routes requests on a runner's control socket. `status` and `stop` work at once; the rest await the agent's start. */
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { Controls, RunnerContext, StopReason } from "../context.ts";
 import { readTranscript } from "../transcript.ts";
 import type { AttachFrame, Commands, ControlRequest, TranscriptEntry } from "./protocol.ts";

@@ -10,8 +10,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { deferred } from "../../../../shared/async/deferred.ts";
-import { pause, waitAtMost } from "../../../../shared/async/wait.ts";
+import { deferred } from "../../../../shared/core/async/deferred.ts";
+import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
   identify,
@@ -19,8 +19,8 @@ import {
   signalProcess,
   waitForProcessExit,
   watchProcess,
-} from "../../../../shared/daemon/process-identity.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+} from "../../../../shared/daemon/process/process-identity.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { basicEnvironment, prepareCommand } from "../command.ts";
 import { killLeftovers, signalEach } from "../descendants.ts";
 import { signalGroup } from "../drivers/child.ts";

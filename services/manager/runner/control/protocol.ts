@@ -3,12 +3,12 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
-import type { Persona, PresetName } from "../../../../shared/agents/persona.ts";
-import type { AgentAccess } from "../../../../shared/client/auth/managed-agent.ts";
-import type { ProcessIdentity } from "../../../../shared/daemon/process-identity.ts";
-import type { Usage } from "../../../../shared/protocol/api/usage.ts";
-import type { Json } from "../../../../shared/protocol/base/canonical.ts";
-import type { ErrorCode } from "../../../../shared/protocol/base/errors.ts";
+import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
+import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
+import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";
+import type { Usage } from "../../../../shared/agents/contract/usage.ts";
+import type { Json } from "../../../../shared/core/contract/canonical.ts";
+import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 

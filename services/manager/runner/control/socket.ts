@@ -4,8 +4,8 @@
  */
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
-import { splitLines } from "../../../../shared/async/split-lines.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { splitLines } from "../../../../shared/core/async/split-lines.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { restrict } from "../files.ts";
 import type { ControlReply, ControlRequest, Failure, OsUser } from "./protocol.ts";
 

@@ -1,6 +1,6 @@
 /** Separates an ACP program's messages from anything else that it prints on standard output. */
 import { Transform } from "node:stream";
-import { isObject, parseJson } from "../../../../shared/protocol/base/json.ts";
+import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
 
 /** The ACP SDK's limit for one message. */
 const MAX_LINE_LENGTH = 32 * 1024 * 1024;

@@ -1,7 +1,7 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
-import { isObject } from "../../../../shared/protocol/base/json.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { collectText } from "../long-text.ts";
 import { mustAsk } from "../presets/preset.ts";

@@ -10,8 +10,8 @@ import {
   client,
   ndJsonStream,
 } from "@agentclientprotocol/sdk";
-import { pause } from "../../../../shared/async/wait.ts";
-import { ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import { PROGRAMS } from "../programs.ts";
 import { readHistory } from "../resume.ts";

@@ -1,14 +1,14 @@
 /** Starts the agent program in its own process group, and ties it and its descendants to the runner's lifetime. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
-import { waitAtMost } from "../../../../shared/async/wait.ts";
+import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
   identify,
   ownIdentity,
   waitForProcessExit,
-} from "../../../../shared/daemon/process-identity.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";
+} from "../../../../shared/daemon/process/process-identity.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import { findDescendants, killDescendants, markDescendants, signalEach } from "../descendants.ts";
 import { outputRecorder, readTranscript } from "../transcript.ts";

@@ -1,5 +1,5 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
-import type { PresenceCondition } from "../../../../shared/protocol/chat/presence.ts";
+import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import type * as Pty from "@lydell/node-pty";
 import type * as Serialize from "@xterm/addon-serialize";
 import type * as Xterm from "@xterm/headless";
-import { badRequest } from "../../../../shared/protocol/base/errors.ts";
+import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import type { Controls } from "../context.ts";
 import type { AttachFrame } from "../control/protocol.ts";
 import type { ReplyStream } from "../control/socket.ts";

@@ -8,8 +8,8 @@
  */
 import { createRequire } from "node:module";
 import type * as Pty from "@lydell/node-pty";
-import { pause } from "../../../../shared/async/wait.ts";
-import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import { markDescendants } from "../descendants.ts";
 import { outputRecorder } from "../transcript.ts";

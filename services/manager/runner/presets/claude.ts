@@ -5,7 +5,7 @@
  * agent that must ask does not load them. It still gets the repository's instructions and the rules that restrict it.
  */
 import { join } from "node:path";
-import type { Persona } from "../../../../shared/agents/persona.ts";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
 import { at } from "../drivers/vendors.ts";
 import { configPath } from "../environment.ts";
 import { type AgentSetup, type Preset, mustAsk, projectDirectories, readVendorSettings } from "./preset.ts";

@@ -9,7 +9,7 @@
 import { chmodSync, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { readTextFile } from "../../../../shared/files/text.ts";
+import { readTextFile } from "../../../../shared/core/text-file.ts";
 import { configPath } from "../environment.ts";
 import { runnerProgram } from "../files.ts";
 import type { ProxySettings } from "./codex-proxy/settings.ts";

@@ -5,8 +5,8 @@
  * higher rank override the repository's, its MCP servers are left out, and settings that run programs are refused.
  */
 import { join } from "node:path";
-import type { Persona } from "../../../../shared/agents/persona.ts";
-import { isObject } from "../../../../shared/protocol/base/json.ts";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
 import { OTHER_SERVER_NAME, at } from "../drivers/vendors.ts";
 import { type AgentSetup, type Preset, cannotEnforce, mustAsk, readVendorSettings } from "./preset.ts";
 

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
-import type { Persona } from "../../../../shared/agents/persona.ts";
-import { readTextFile } from "../../../../shared/files/text.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/protocol/base/errors.ts";
-import { isObject, parseJson } from "../../../../shared/protocol/base/json.ts";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { readTextFile } from "../../../../shared/core/text-file.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
 
 export type Environment = Readonly<Record<string, string>>;
 

@@ -1,7 +1,7 @@
 /** A minimal JSON-RPC peer for ACP and MCP. Their SDKs would triple the scripted agent's start time. */
 import { connect } from "node:net";
 import type { Readable, Writable } from "node:stream";
-import { splitLines } from "../../../../shared/async/split-lines.ts";
+import { splitLines } from "../../../../shared/core/async/split-lines.ts";
 
 type Message = { id?: number | string; method?: string; params?: never; result?: unknown; error?: { message: string } };
 

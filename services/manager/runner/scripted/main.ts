@@ -7,7 +7,7 @@ import type {
   SessionUpdate,
   ToolCallUpdate,
 } from "@agentclientprotocol/sdk";
-import { pause } from "../../../../shared/async/wait.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
 import { openPeer, toolCaller } from "./json-rpc.ts";
 import { type Abilities, EDIT_OPTION, type Line, respond } from "./script.ts";
 

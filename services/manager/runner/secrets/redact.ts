@@ -1,5 +1,5 @@
 /** Redacts what an agent writes or asks to run. Unlike the redaction of logs, it never hides what a command does. */
-import { REDACTED } from "../../../../shared/daemon/redact.ts";
+import { REDACTED } from "../../../../shared/daemon/process/redact.ts";
 import { type Span, findSecrets, isSecret } from "./find.ts";
 import { scopeOf } from "./words.ts";
 

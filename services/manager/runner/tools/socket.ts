@@ -1,6 +1,6 @@
 /** The socket on which an agent reaches its MCP tools. The MCP server is loaded when the agent first connects. */
 import type { Socket } from "node:net";
-import { deferred } from "../../../../shared/async/deferred.ts";
+import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { socketPath } from "../files.ts";

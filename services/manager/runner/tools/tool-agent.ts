@@ -3,16 +3,16 @@
  * and sends are linked to the current turn.
  */
 import { once } from "node:events";
-import { waitAtMost } from "../../../../shared/async/wait.ts";
-import { type MessageOptions, extractMentions } from "../../../../shared/client/publish/compose.ts";
-import { resolveRecipient } from "../../../../shared/client/publish/recipient.ts";
-import type { Sent, Session } from "../../../../shared/client/session/types.ts";
+import { waitAtMost } from "../../../../shared/core/async/wait.ts";
+import { type MessageOptions, extractMentions } from "../../../../shared/messaging/client/publish/compose.ts";
+import { resolveRecipient } from "../../../../shared/messaging/client/publish/recipient.ts";
+import type { Sent, Session } from "../../../../shared/sdk/session/types.ts";
 import { MAX_RESULT_BYTES } from "../../../../shared/mcp/format.ts";
 import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
 import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
-import { concreteChannel } from "../../../../shared/protocol/base/channels.ts";
-import { dotForm } from "../../../../shared/protocol/base/principals.ts";
-import { namesPeer } from "../../../../shared/protocol/base/agent-names.ts";
+import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
+import { dotForm } from "../../../../shared/core/contract/principals.ts";
+import { namesPeer } from "../../../../shared/core/contract/agent-names.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import { type Input, type Request, pushBounded } from "../turns/store.ts";
 import type { Turn, TurnContext } from "../turns/turn.ts";

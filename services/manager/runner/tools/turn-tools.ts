@@ -1,7 +1,7 @@
 /** The MCP tools with which a model settles a workflow's `turn` or `ask`. */
 import { z } from "zod";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../../shared/protocol/base/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
 import { parseAnswer } from "../turns/answers.ts";

@@ -1,6 +1,6 @@
 /** Checks a model's answer to a workflow's `ask`. */
-import { type Json, nonJsonPath } from "../../../../shared/protocol/base/canonical.ts";
-import { badRequest } from "../../../../shared/protocol/base/errors.ts";
+import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
+import { badRequest } from "../../../../shared/core/contract/errors.ts";
 
 const MAX_ANSWER_BYTES = 32 * 1024;
 

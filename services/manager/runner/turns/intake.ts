@@ -1,10 +1,10 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
 import { createHash, randomUUID } from "node:crypto";
-import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
-import type { Session } from "../../../../shared/client/session/types.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { messageLines } from "../../../../shared/mcp/format.ts";
-import { covers } from "../../../../shared/protocol/base/channels.ts";
-import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { covers } from "../../../../shared/core/contract/channels.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { Heading, delegatedReplyHeading } from "./prompts.ts";
 import { isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.ts";
 import type { Input } from "./store.ts";

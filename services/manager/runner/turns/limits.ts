@@ -1,5 +1,5 @@
 /** Limits on turns per hour and tokens per day, over sliding windows that survive a restart. */
-import type { Persona } from "../../../../shared/agents/persona.ts";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
 import type { StoredState, Usage } from "./store.ts";
 
 const HOUR_MS = 3_600_000;

@@ -8,7 +8,7 @@
  * 3. An input whose turn failed is retried alone, so that it cannot make others fail.
  */
 import { EventEmitter } from "node:events";
-import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { type Input, type Store, pushBounded } from "./store.ts";
 
 /** Acknowledges or returns the broker's delivery of an input. Unrelated to a goal's signed receipt. */

@@ -2,12 +2,12 @@
  * Decides which messages expect an answer, and sends a turn's final text as that answer. An agent's reply is never
  * answered automatically, so two agents cannot keep replying to each other.
  */
-import type { InboxItem } from "../../../../shared/client/inbox/item.ts";
-import type { Session } from "../../../../shared/client/session/types.ts";
-import { ErrorCode, toCotalError } from "../../../../shared/protocol/base/errors.ts";
-import { MAX_NAME_LENGTH } from "../../../../shared/protocol/base/grammar.ts";
-import { AUTOMATIC_PART, type Part, text } from "../../../../shared/protocol/chat/parts.ts";
-import { isMentioned } from "../../../../shared/protocol/base/agent-names.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
+import { AUTOMATIC_PART, type Part, text } from "../../../../shared/messaging/contract/parts.ts";
+import { isMentioned } from "../../../../shared/core/contract/agent-names.ts";
 import { fitAnswer } from "../long-text.ts";
 import type { Delegation, Request } from "./store.ts";
 

@@ -1,10 +1,10 @@
 /** Tells the senders of unread requests that a retired agent will not answer. */
 import { join } from "node:path";
-import { pause } from "../../../../shared/async/wait.ts";
-import { managedAgent } from "../../../../shared/client/auth/managed-agent.ts";
-import { connect } from "../../../../shared/client/session/session.ts";
-import type { Session } from "../../../../shared/client/session/types.ts";
-import { isConcrete } from "../../../../shared/protocol/base/channels.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import { managedAgent } from "../../../../shared/identity/client/managed-agent.ts";
+import { connect } from "../../../../shared/sdk/session/session.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import { isConcrete } from "../../../../shared/core/contract/channels.ts";
 import { AgentFile } from "../files.ts";
 import { keyOf, readInbox } from "./intake.ts";
 import { requestOf, sendRefusal } from "./replies.ts";

@@ -5,7 +5,7 @@
  * 1. A rule allows only a call that is known to match it completely.
  * 2. A rule denies or asks if any part of the call matches. If that cannot be told, the result is `unclear`.
  */
-import type { PermissionRule } from "../../../../shared/agents/permission-rules.ts";
+import type { PermissionRule } from "../../../../shared/agents/files/permission-rules.ts";
 import { type ResolvedPath, allowsPath, coversPath, realPath, resolvePath } from "./rule-paths.ts";
 import type { CallFacts } from "./tool-call.ts";
 

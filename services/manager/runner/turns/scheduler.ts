@@ -5,9 +5,9 @@
  * 1. One turn runs at a time.
  * 2. Role requests are fetched only while the agent is idle. A paused agent returns the one it holds.
  */
-import { backoffDelay } from "../../../../shared/async/backoff.ts";
-import { timerDelay } from "../../../../shared/async/wait.ts";
-import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
+import { timerDelay } from "../../../../shared/core/async/wait.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { reachedLimit } from "./limits.ts";
 import { Turn, type TurnContext, type TurnError } from "./turn.ts";

@@ -1,7 +1,7 @@
 /** Reads what a tool call would do. Each agent program reports that differently, and some leave parts out. */
 import type { Diff, ToolCallUpdate, ToolKind } from "@agentclientprotocol/sdk";
-import type { PresetName } from "../../../../shared/agents/persona.ts";
-import { isObject } from "../../../../shared/protocol/base/json.ts";
+import type { PresetName } from "../../../../shared/agents/files/persona.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
 import { at } from "../drivers/vendors.ts";
 
 export type CallFacts = {

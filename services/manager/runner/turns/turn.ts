@@ -7,9 +7,9 @@
  * 2. A request is acknowledged only after the broker has stored its answer or the notice that there will be none, or
  *    after sending that has failed permanently.
  */
-import { pause } from "../../../../shared/async/wait.ts";
-import type { Session } from "../../../../shared/client/session/types.ts";
-import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { pause } from "../../../../shared/core/async/wait.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";

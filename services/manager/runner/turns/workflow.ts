@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { deferred } from "../../../../shared/async/deferred.ts";
-import { type Usage, totalUsage } from "../../../../shared/protocol/api/usage.ts";
-import { toCotalError } from "../../../../shared/protocol/base/errors.ts";
+import { deferred } from "../../../../shared/core/async/deferred.ts";
+import { type Usage, totalUsage } from "../../../../shared/agents/contract/usage.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";

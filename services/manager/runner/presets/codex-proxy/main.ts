@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { splitLines } from "../../../../../shared/async/split-lines.ts";
+import { splitLines } from "../../../../../shared/core/async/split-lines.ts";
 import type { ProxySettings } from "./settings.ts";
 
 type Request = { params?: { ephemeral?: boolean; config?: { projects?: object; features?: object } } };

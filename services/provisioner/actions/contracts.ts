@@ -1,0 +1,93 @@
+/** Finds the commands that an endpoint's instances have registered, for the canonicalizer to validate against. */
+import { LRUCache } from "lru-cache";
+import type { FactReader } from "../../../shared/actions/server/facts.ts";
+import { allRows, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import {
+  type BuiltinEndpoint,
+  builtinContract,
+  isBuiltinEndpoint,
+} from "../../../shared/profiles/builtin-contracts.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import type { CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
+import { orEmptyObject, precheck } from "../../../shared/endpoints/contract/schema/precheck.ts";
+import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { endpointToken } from "../../../shared/endpoints/contract/wire/names.ts";
+import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
+import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
+import { batchReads } from "./batch-reads.ts";
+
+export type RegisteredCommand = {
+  readonly document: CommandDocument;
+  /** Throws a `CotalError` if the arguments are invalid. */
+  readonly checkArgs: (args: unknown) => void;
+};
+
+/** Both methods return every registered version of a command, latest first, as instances are upgraded one by one. */
+export type Contracts = {
+  readonly cached: (endpoint: string) => readonly RegisteredCommand[];
+  readonly refresh: (endpoint: string) => Promise<readonly RegisteredCommand[]>;
+};
+
+/** Commands by cluster digest, from the registrations before the sequence `cursor`. */
+type Known = { readonly cursor: number; readonly clusters: ReadonlyMap<string, readonly RegisteredCommand[]> };
+
+const MAX_CACHED_ENDPOINTS = 256;
+
+export function createContracts({ store, space }: FactReader): Contracts {
+  const names = spaceNames(space);
+  const validators = createValidators();
+  const known = new LRUCache<string, Known & { commands: RegisteredCommand[] }>({ max: MAX_CACHED_ENDPOINTS });
+  // `epc` is the stream of contract artifacts.
+  const fetch: FetchArtifact = async (digest) =>
+    (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+
+  const loadCommand = async (document: CommandDocument): Promise<RegisteredCommand> => {
+    const hasSchema = document.class === "journal" && document.inputDigest !== VOID.digest;
+    const input = hasSchema ? await fetchSchemaClosure(document.inputDigest, fetch) : VOID;
+    const checkArgs = (args: unknown): void => {
+      const schema = validators.of(input);
+      const [problem] = precheck(schema, orEmptyObject(schema, args));
+      if (problem !== undefined) throw badRequest(`args${problem.path} ${problem.message}`);
+    };
+    return { document, checkArgs };
+  };
+
+  const readRegistrations = async (endpoint: string): Promise<Known> => {
+    let cursor = known.get(endpoint)?.cursor ?? 1;
+    const clusters = new Map(known.get(endpoint)?.clusters);
+    // Matches the registration of each of the endpoint's instances. Here `svc` is a record kind, not a role request.
+    const filter = `svc.${endpointToken(endpoint)}.*.spec`;
+    for await (const row of allRows(store, names.bucket.records, { filter, cursor, limit: 100, via: "leader" })) {
+      cursor = row.seq + 1;
+      for (const digest of RegistrationSpec.safeParse(parseJson(row.data)).data?.clusterDigests ?? []) {
+        if (clusters.has(digest)) continue;
+        clusters.set(digest, await Promise.all((await fetchCluster(digest, fetch)).commands.map(loadCommand)));
+      }
+    }
+    return { cursor, clusters };
+  };
+
+  return {
+    cached: (endpoint) => known.get(endpoint)?.commands ?? [],
+    refresh: batchReads(async (endpoint) => {
+      const found = isBuiltinEndpoint(endpoint) ? builtinCommands(endpoint) : await readRegistrations(endpoint);
+      const commands = [...found.clusters.values()].toReversed().flat();
+      known.set(endpoint, { ...found, commands });
+      return commands;
+    }),
+  };
+}
+
+function builtinCommands(endpoint: BuiltinEndpoint): Known {
+  const commands = [...builtinContract(endpoint).commands.values()].map(({ document, declaration }) => ({
+    document,
+    checkArgs: (args: unknown) => void readArgs(declaration.input, args),
+  }));
+  return { cursor: 1, clusters: new Map([[endpoint, commands]]) };
+}

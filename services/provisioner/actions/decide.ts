@@ -1,0 +1,209 @@
+/**
+ * The canonicalizer: turns each untrusted submission into one stored decision (§13.4).
+ *
+ * Invariants
+ * 1. Every write is a create or a compare-and-set, so any number of processes may decide the same submission at once.
+ * 2. The writes happen in this order: the obligation row; the claim on the goal id or on a pool slot; the decision; the
+ *    pool item. After a crash in between, the submission is redelivered and the remaining writes are made.
+ * 3. A rejection is permanent, so it never results from a cached contract or a broker failure. Failures are thrown.
+ */
+import { createFact } from "../../../shared/actions/server/facts.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/reads.ts";
+import { admitSubmission, recordDecision, retiredTarget } from "../../../shared/actions/server/submissions.ts";
+import { digestOf } from "../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import {
+  type AcceptanceFact,
+  BindFact,
+  DecisionFact,
+  EFFECTS_ROUTE,
+  QuarantineFact,
+  factCaller,
+  factError,
+  goalStatusOf,
+  rejectionFact,
+} from "../../../shared/actions/contract/facts.ts";
+import { bindSubject, decisionSubject, factSubject } from "../../../shared/actions/contract/subjects.ts";
+import { type Journal, authorize, isRetiredSender, notify, rememberAcceptance } from "./context.ts";
+import { type Invalid, type Malformed, type Submission, type Valid, validate } from "./validate.ts";
+import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
+import { handleRefusal } from "./presented-handle.ts";
+import { itemKey, poolOfRoute, poolRoute } from "../../../shared/pools/contract/subjects.ts";
+import { MAX_ITEM_BYTES, encodeItem } from "../../../shared/pools/rows.ts";
+import { admissionOf } from "../pools/admission.ts";
+import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
+import { isOverQuota } from "../../../shared/daemon/retention.ts";
+
+/** Room for the headers of a fact, and for the target's revision. */
+const FACT_OVERHEAD_BYTES = 512;
+/**
+ * For a submission up to this size, the resulting fact or pool item is not measured: even five times as much fits any
+ * supported `max_payload`.
+ */
+const SMALL_SUBMISSION_BYTES = 32 * 1024;
+
+/** Returns the stored fact. Only then may the submission be acknowledged. */
+export async function decide(
+  journal: Journal,
+  endpoint: string,
+  submission: Submission,
+): Promise<DecisionFact | QuarantineFact> {
+  const { contracts } = journal;
+  let checked = validate(submission, contracts.cached(endpoint));
+  if (checked.kind !== "valid") checked = validate(submission, await contracts.refresh(endpoint));
+  if (checked.kind === "malformed") return quarantine(journal, endpoint, submission, checked);
+  return record(journal, checked, checked.kind === "valid" ? await admit(journal, checked, submission) : checked.error);
+}
+
+async function record(
+  journal: Journal,
+  checked: Valid | Invalid,
+  verdict: AcceptanceFact | CotalError,
+): Promise<DecisionFact> {
+  const { ref } = checked;
+  const proposed = verdict instanceof CotalError ? rejectionFact(ref, checked, verdict, Date.now()) : verdict;
+  // Returns the earlier decision if there is one, so `decision === proposed` means that this call stored it.
+  const decision = await createFact(journal, decisionSubject(journal.space, ref), DecisionFact, proposed);
+  if (decision.decision === "accepted") {
+    const pool = poolOfRoute(decision.route);
+    if (pool === undefined) rememberAcceptance(journal, ref, decision);
+    else
+      await admissionOf(journal, { endpoint: ref.endpoint, pool }).complete(
+        itemKey(ref),
+        decision,
+        decision === proposed,
+      );
+  }
+  notify(journal, ref, goalStatusOf(ref.endpoint, decision));
+  if (checked.kind === "valid" && checked.target !== undefined && journal.ledger !== undefined) {
+    await recordDecision(journal.ledger, ref, checked.target, decision);
+  }
+  const repeat = decision.fingerprint === checked.fingerprint ? "duplicate" : "conflict";
+  journal.hooks.onDecision(decision === proposed ? decision.decision : repeat);
+  return decision;
+}
+
+/** Returns the acceptance to store, or the reason to reject. */
+async function admit(journal: Journal, valid: Valid, { data }: Submission): Promise<AcceptanceFact | CotalError> {
+  const { ref, target, request } = valid;
+  if (await isRetiredSender(journal, ref)) return notExecuted(ErrorCode.PermissionDenied, "the caller was retired");
+  const capability = requiredCapability(valid);
+  const revision = await authorize(journal, ref, capability);
+  if (revision === undefined) {
+    return notExecuted(ErrorCode.PermissionDenied, `the caller does not have the capability ${capability}`);
+  }
+  const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid, request.auth) : undefined;
+  if (refusal !== undefined) return refusal;
+  const overQuota = await quotaRefusal(journal, ref);
+  if (overQuota !== undefined) return overQuota;
+  const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });
+  if (valid.command.pool !== undefined) return admitToPool(journal, valid, valid.command.pool, fact, data.length);
+  const maxBytes = (journal.store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
+  if (data.length > SMALL_SUBMISSION_BYTES && Buffer.byteLength(JSON.stringify(fact)) > maxBytes) {
+    return notExecuted(ErrorCode.ResourceExhausted, "the accepted request would exceed the broker's max_payload");
+  }
+  if (target !== undefined && journal.ledger !== undefined) {
+    const mappingRevision = await admitSubmission(journal.ledger, ref, target, fact);
+    if (mappingRevision === undefined) return retiredTarget(target);
+    fact.target = { owner: target.owner, actor: target.actor, lifecycleUid: target.lifecycleUid, mappingRevision };
+  }
+  if (request.goalId === undefined || (await bindGoal(journal, valid, request.goalId))) return fact;
+  return notExecuted(ErrorCode.Conflict, `the goal ${request.goalId} already exists for a different request`);
+}
+
+/** The steps of a workflow run are never rejected, because the quota was checked when the run started. */
+async function quotaRefusal(journal: Journal, { owner, actor }: Valid["ref"]): Promise<CotalError | undefined> {
+  try {
+    if (!isRunActor(actor)) await journal.checkQuota(owner);
+    return undefined;
+  } catch (error) {
+    if (isOverQuota(error)) return toCotalError(error);
+    throw error;
+  }
+}
+
+async function admitToPool(
+  journal: Journal,
+  { ref, command: { name: pool } }: Valid,
+  { capacity, expiryMs }: PoolSettings,
+  accepted: AcceptanceFact,
+  submittedBytes: number,
+): Promise<AcceptanceFact | CotalError> {
+  const fact = { ...accepted, route: poolRoute(pool), workExpiry: accepted.ts + expiryMs };
+  if (submittedBytes > SMALL_SUBMISSION_BYTES && encodeItem(fact).length > MAX_ITEM_BYTES) {
+    return notExecuted(ErrorCode.ResourceExhausted, `the item would exceed ${MAX_ITEM_BYTES} bytes`);
+  }
+  if (await admissionOf(journal, { endpoint: ref.endpoint, pool }).reserve(itemKey(ref))) return fact;
+  return notExecuted(ErrorCode.ResourceExhausted, `the pool ${pool} is full: its capacity is ${capacity}`);
+}
+
+/** Returns the capability as a grant names it. Only a built-in (core) endpoint's command can require none. */
+function requiredCapability({ ref: { endpoint }, command: { capability } }: Valid): string | undefined {
+  if (isCoreEndpoint(endpoint)) return capability;
+  return capability === undefined ? endpoint : `${endpoint}:${capability}`;
+}
+
+function acceptanceOf(valid: Valid, authzDecision: AcceptanceFact["authzDecision"]): AcceptanceFact {
+  const { ref, fingerprint, request, command, target, sourceSeq, address } = valid;
+  return {
+    v: 1,
+    id: ref.id,
+    decision: "accepted",
+    fingerprint,
+    request,
+    caller: factCaller(ref),
+    authz: address.target?.mode,
+    target,
+    contractDigests: { input: command.inputDigest, output: command.outputDigest },
+    authzDecision,
+    route: EFFECTS_ROUTE,
+    readinessDeadlineMs: command.action?.readinessDeadlineMs,
+    requires: command.action?.reauthorize === true ? requiredCapability(valid) : undefined,
+    sourceSeq,
+    ts: Date.now(),
+  };
+}
+
+/** Claims the goal id for this request. Returns false if it already belongs to a different request. */
+async function bindGoal(journal: Journal, { ref, fingerprint, sourceSeq }: Valid, goalId: string): Promise<boolean> {
+  const proposed: BindFact = { v: 1, id: ref.id, fingerprint, sourceSeq, ts: Date.now() };
+  const bind = await createFact(journal, bindSubject(journal.space, { ...ref, goalId }), BindFact, proposed);
+  if (bind.fingerprint === fingerprint) return true;
+  if (bind.id === ref.id) await decideWinner(journal, ref.endpoint, bind);
+  return false;
+}
+
+/**
+ * Decides the submission that claimed the goal id, reading it from the submission stream (`epj`). Submissions with the
+ * same request id share one decision, so rejecting the conflicting submission first would reject the winner too.
+ */
+async function decideWinner(journal: Journal, endpoint: string, bind: BindFact): Promise<void> {
+  const entry = await leaderGet(journal.store, journal.names.epj, bind.sourceSeq);
+  if (entry === undefined) return;
+  const submission = { ...entry, headerNames: entry.headers?.keys() ?? [] };
+  const winner = validate(submission, await journal.contracts.refresh(endpoint));
+  if (winner.kind !== "valid" || winner.fingerprint !== bind.fingerprint) return;
+  await record(journal, winner, await admit(journal, winner, submission));
+}
+
+async function quarantine(
+  journal: Journal,
+  endpoint: string,
+  { seq: sourceSeq, data }: Submission,
+  { address, error }: Malformed,
+): Promise<QuarantineFact> {
+  const subject = factSubject(journal.space, endpoint, { family: "quar", sourceSeq });
+  const fact = await createFact(journal, subject, QuarantineFact, {
+    v: 1,
+    decision: "quarantined",
+    sourceSeq,
+    submissionDigest: digestOf(data),
+    error: factError(error),
+    caller: address && factCaller(address),
+    ts: Date.now(),
+  });
+  journal.hooks.onQuarantine(endpoint, fact);
+  return fact;
+}

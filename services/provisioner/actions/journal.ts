@@ -1,0 +1,126 @@
+/**
+ * Runs a canonicalizer for each endpoint that has journal commands, and serves the requests about their goals.
+ *
+ * An instance asks one provisioner to create its endpoint's consumers. Other provisioners find them when they sweep.
+ */
+import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
+import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { type Draining, drain } from "../../../shared/core/broker/consumers/drain.ts";
+import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
+import { canonicalizerConsumer, effectsConsumer, poolConsumer } from "../../../shared/actions/server/consumers.ts";
+import { createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Incarnation } from "../../../shared/endpoints/contract/wire/reply-subject.ts";
+import { endpointOfDurable } from "../../../shared/actions/contract/subjects.ts";
+import type { SpaceScope } from "../../../shared/daemon/scope.ts";
+import { resumeCheckpoint } from "../checkpoints/resume.ts";
+import type { SpaceContext } from "../context.ts";
+import { type Journal, createJournal } from "./context.ts";
+import { decide } from "./decide.ts";
+import { serveRequests } from "./requests.ts";
+import type { JournalHooks } from "./telemetry.ts";
+import { sweepPools } from "../pools/inspect.ts";
+
+const SWEEP_MS = pollInterval(10_000);
+const STOP_MS = 2000;
+
+/** `stateStore` is the connection that may settle checkpoints. */
+export function serveJournal(
+  scope: SpaceScope,
+  context: SpaceContext,
+  self: Incarnation,
+  hooks: JournalHooks,
+  { front, store, stateStore }: Readonly<Record<"front" | "store" | "stateStore", Connection>>,
+): Journal {
+  const state = { ...context, store: stateStore.nc, writer: createWriter({ nc: stateStore.nc }) };
+  const journal = createJournal({
+    space: context.space,
+    front: front.nc,
+    store: store.nc,
+    writer: createWriter({ nc: store.nc }),
+    isOpen: context.settings.auth === "open",
+    self,
+    hooks,
+    resumeCheckpoint: (...args) => resumeCheckpoint(state, ...args),
+  });
+  scope.onStop(startJournal(journal).stop);
+  return journal;
+}
+
+export function startJournal(journal: Journal): { readonly stop: () => Promise<void> } {
+  const { store, names, hooks } = journal;
+  const stopping = new AbortController();
+  const canonicalizers = new Map<string, Draining>();
+
+  const ensureCanonicalizer = async (endpoint: string): Promise<void> => {
+    if (stopping.signal.aborted) return;
+    if (!canonicalizers.has(endpoint)) canonicalizers.set(endpoint, startCanonicalizer(journal, endpoint));
+    await journal.contracts.refresh(endpoint);
+  };
+
+  const sweep = async (): Promise<void> => {
+    let undecided = 0;
+    // The submission stream (`epj`) has one canonicalizer consumer for each endpoint.
+    for await (const { name, pending, unacked: unacknowledged } of consumersOf(store, names.epj)) {
+      const endpoint = endpointOfDurable(name);
+      if (endpoint === undefined) continue;
+      undecided += pending + unacknowledged;
+      await ensureCanonicalizer(endpoint).catch(hooks.onFault);
+    }
+    hooks.onBacklog(undecided);
+    if (canonicalizers.size > 0) await sweepPools(journal);
+  };
+  const sweepUntilStopped = async (): Promise<void> => {
+    while (!stopping.signal.aborted) {
+      await sweep().catch((thrown: unknown) => stopping.signal.aborted || hooks.onFault(thrown));
+      await pause(SWEEP_MS, stopping.signal);
+    }
+  };
+  void sweepUntilStopped();
+
+  const stopRequests = serveRequests(journal, {
+    open: async (endpoint) => {
+      await ensureConsumers(journal, endpoint);
+      await ensureCanonicalizer(endpoint);
+    },
+  });
+  return {
+    stop: async () => {
+      stopping.abort();
+      await Promise.all([
+        waitAtMost(stopRequests(), STOP_MS),
+        ...[...canonicalizers.values()].map(({ stop }) => stop()),
+      ]);
+    },
+  };
+}
+
+async function ensureConsumers({ store, space, contracts }: Journal, endpoint: string): Promise<void> {
+  const submitted = (await contracts.refresh(endpoint)).filter(({ document }) => document.class === "journal");
+  // Each pool command has its own consumer. All other commands (`undefined`) share the effects consumer, from which
+  // the endpoint's instances read decisions.
+  const routes = submitted.map(({ document: { name, pool } }) => (pool === undefined ? undefined : name));
+  await ensureConsumer(store, canonicalizerConsumer(space, endpoint));
+  for (const pool of new Set(routes)) {
+    await ensureConsumer(store, pool ? poolConsumer(space, { endpoint, pool }) : effectsConsumer(space, endpoint));
+  }
+}
+
+function startCanonicalizer(journal: Journal, endpoint: string): Draining {
+  const { onFault } = journal.hooks;
+  return drain({
+    nc: journal.store,
+    spec: canonicalizerConsumer(journal.space, endpoint),
+    concurrent: true,
+    onFault,
+    handle: async (submission) => {
+      try {
+        return (await decide(journal, endpoint, submission)).decision === "quarantined" ? "never" : "done";
+      } catch (thrown) {
+        onFault(thrown);
+        return "later";
+      }
+    },
+  });
+}

@@ -1,0 +1,168 @@
+/**
+ * Receives the requests of executors, and the reserved commands, which the provisioner answers for every endpoint:
+ * `cancel` and `resume` from callers, and `lease` and `commit` from pool workers.
+ */
+import type { Msg } from "@nats-io/transport-node";
+import type { z } from "zod";
+import { headersOf } from "../../../shared/core/broker/headers.ts";
+import { MAX_CHECKPOINT_BYTES } from "../../../shared/checkpoints/contract/shapes.ts";
+import { CancelArgs, ResumeArgs } from "../../../shared/actions/contract/goal-shapes.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { hasProvenance } from "../../../shared/core/contract/headers.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { checkRequest } from "../../../shared/endpoints/contract/wire/check-request.ts";
+import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { type EndpointRequestSubject, parseRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
+import { deriveReply } from "../../../shared/endpoints/contract/wire/reply-subject.ts";
+import { ExecutorRequest, type Instruction } from "../../../shared/actions/contract/executor.ts";
+import { factCaller } from "../../../shared/actions/contract/facts.ts";
+import { MAX_GOAL_BYTES, goalErrorOf } from "../../../shared/actions/contract/goal.ts";
+import {
+  type Executor,
+  GoalCommand,
+  JOURNAL_QUEUE,
+  executorSubjects,
+  goalCommandFilters,
+  parseExecutorRequest,
+} from "../../../shared/actions/contract/subjects.ts";
+import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
+import { DESCRIBE_CONTRACT } from "../../../shared/endpoints/server/command-table.ts";
+import { send } from "../../../shared/endpoints/server/send.ts";
+import { cancelGoal } from "./cancel.ts";
+import type { Journal } from "./context.ts";
+import { handleWork, isCurrent } from "./executors.ts";
+import { workerCommandFilters } from "../../../shared/pools/contract/subjects.ts";
+import { workerCommands } from "../pools/worker-commands.ts";
+
+export type RequestDeps = {
+  /** Creates an endpoint's consumers and starts deciding its submissions. */
+  readonly open: (endpoint: string) => Promise<void>;
+};
+
+/** Concurrent requests from the executors of one endpoint, or from the callers of one owner. */
+const MAX_CONCURRENT = 1024;
+const MAX_REQUEST_BYTES = MAX_GOAL_BYTES + 4096;
+
+type ReservedCommands = {
+  readonly filters: readonly string[];
+  readonly run: (subject: EndpointRequestSubject, args: unknown) => Promise<unknown>;
+  readonly maxBytes: number;
+  readonly limit: ReturnType<typeof createLimiter>;
+};
+
+const reservedCommands = (journal: Journal): ReservedCommands[] => [
+  {
+    filters: goalCommandFilters(journal.space),
+    run: (subject, args) => runGoalCommand(journal, subject, args),
+    maxBytes: MAX_CHECKPOINT_BYTES,
+    limit: createLimiter(),
+  },
+  {
+    filters: workerCommandFilters(journal.space),
+    run: workerCommands(journal),
+    maxBytes: MAX_REQUEST_BYTES,
+    limit: createLimiter(),
+  },
+];
+
+/** Returns the function that stops serving and waits for running requests. */
+export function serveRequests(journal: Journal, deps: RequestDeps): () => Promise<void> {
+  const { front, space, self, hooks } = journal;
+  const limitExecutor = createLimiter();
+  const running = new Set<Promise<void>>();
+
+  const answerExecutor = async ({ subject, reply = "", data }: Msg): Promise<void> => {
+    const executor = parseExecutorRequest(subject, reply);
+    if (executor === undefined) return;
+    const instruction = await limitExecutor(executor.endpoint, () =>
+      runExecutorRequest(journal, deps, executor, data),
+    ).catch((thrown: unknown): Instruction => ({ next: "retry", error: goalErrorOf(toCotalError(thrown)) }));
+    front.publish(reply, Buffer.from(JSON.stringify(instruction)));
+  };
+
+  const answerCaller = async (message: Msg, { run, maxBytes, limit }: ReservedCommands): Promise<void> => {
+    const subject = parseRequestSubject(message.subject);
+    if (subject === undefined) return;
+    const parsed = readRequest(message.data);
+    const { id, replyExpected } = parsed.ok ? parsed.request : parsed;
+    const reply = await limit(subject.owner, async (): Promise<EndpointReply> => {
+      if (!parsed.ok) throw parsed.error;
+      if (message.data.length > maxBytes) throw badRequest(`the request exceeds ${maxBytes} bytes`);
+      // Like `describe`, a reserved command is in no contract, so it has no digests to compare.
+      const op = { ...parsed.request.op, inputDigest: "", outputDigest: "" };
+      checkRequest(subject, { ...parsed.request, op }, DESCRIBE_CONTRACT, self);
+      return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args) };
+    }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));
+    if (replyExpected) send(front, deriveReply(subject, self), reply);
+  };
+
+  const subscribe = (filter: string, answer: (message: Msg) => Promise<void>) =>
+    front.subscribe(filter, {
+      queue: JOURNAL_QUEUE,
+      callback: (error, message) => {
+        if (error !== null || message.data.length > MAX_REQUEST_BYTES) return;
+        // Provenance headers mark a stored message that the broker was tricked into sending here, with a forged sender.
+        const headers = headersOf(message);
+        if (headers === "unreadable" || hasProvenance(headers?.keys() ?? [])) return;
+        const work = answer(message)
+          .catch(hooks.onFault)
+          .finally(() => running.delete(work));
+        running.add(work);
+      },
+    });
+  const subscriptions = [
+    subscribe(executorSubjects(space).request, answerExecutor),
+    ...reservedCommands(journal).flatMap((group) =>
+      group.filters.map((filter) => subscribe(filter, (message) => answerCaller(message, group))),
+    ),
+  ];
+  return async () => {
+    for (const subscription of subscriptions) subscription.unsubscribe();
+    await Promise.all(running);
+  };
+}
+
+async function runExecutorRequest(
+  journal: Journal,
+  deps: RequestDeps,
+  executor: Executor,
+  bytes: Uint8Array,
+): Promise<Instruction> {
+  const request = ExecutorRequest.safeParse(parseJson(bytes)).data;
+  if (request === undefined) throw badRequest("the executor's request is malformed");
+  if (request.op !== "open") return handleWork(journal, executor, request);
+  if (!(await isCurrent(journal, executor))) return { next: "drop" };
+  await deps.open(executor.endpoint);
+  return { next: "run" };
+}
+
+async function runGoalCommand(journal: Journal, subject: EndpointRequestSubject, args: unknown): Promise<unknown> {
+  const argsOf = <T>(schema: z.ZodType<T>): T => readArgs(schema, args) as T;
+  const { endpoint, owner, actor, uid } = subject;
+  if (subject.command === GoalCommand.Resume) {
+    const { token, ...response } = argsOf(ResumeArgs);
+    await journal.resumeCheckpoint({ endpoint, token }, factCaller(subject), response);
+    return {};
+  }
+  const { goalId, mode } = argsOf(CancelArgs);
+  return cancelGoal(journal, { endpoint, owner, actor, uid, goalId }, mode);
+}
+
+function createLimiter(): <T>(key: string, run: () => Promise<T>) => Promise<T> {
+  const counts = new Map<string, number>();
+  return async (key, run) => {
+    const count = counts.get(key) ?? 0;
+    if (count >= MAX_CONCURRENT) {
+      throw notExecuted(ErrorCode.ResourceExhausted, "too many concurrent requests", "try again shortly");
+    }
+    counts.set(key, count + 1);
+    try {
+      return await run();
+    } finally {
+      const left = (counts.get(key) ?? 1) - 1;
+      if (left === 0) counts.delete(key);
+      else counts.set(key, left);
+    }
+  };
+}

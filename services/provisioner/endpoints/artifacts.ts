@@ -1,0 +1,62 @@
+/**
+ * Stores contract artifacts by digest in the `epc` stream. The delivery service serves them, and readers verify the
+ * digest.
+ *
+ * Invariant: an artifact never changes. Publishing the same bytes again succeeds, and different bytes are rejected.
+ */
+import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import type { Artifact } from "../../../shared/endpoints/contract/schema/artifact.ts";
+import type { FetchArtifact } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { planeSubject } from "../../../shared/endpoints/contract/wire/planes.ts";
+import type { SpaceContext } from "../context.ts";
+
+type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
+
+/** Returns how many artifacts were new. */
+export async function publishArtifacts(store: Store, artifacts: readonly Artifact[]): Promise<number> {
+  const existing = await Promise.all(artifacts.map(({ digest }) => readStored(store, digest)));
+  let added = 0;
+  for (const [index, artifact] of artifacts.entries()) {
+    const bytes = existing[index];
+    if (bytes === undefined) added += await publish(store, artifact);
+    else assertSameBytes(artifact, bytes);
+  }
+  return added;
+}
+
+/** Returns 1, or 0 if another writer stored the same bytes first. */
+async function publish(store: Store, artifact: Artifact): Promise<number> {
+  try {
+    const subject = subjectOf(store, artifact.digest);
+    await store.writer.create(store.names.epc, subject, new TextEncoder().encode(artifact.text));
+    return 1;
+  } catch (error) {
+    const bytes = await readStored(store, artifact.digest);
+    if (bytes === undefined) throw error;
+    assertSameBytes(artifact, bytes);
+    return 0;
+  }
+}
+
+function assertSameBytes({ digest, text }: Artifact, bytes: Uint8Array): void {
+  if (Buffer.compare(Buffer.from(text), bytes) === 0) return;
+  throw new CotalError(ErrorCode.ContractMismatch, `different content is already stored under ${digest}`, {
+    outcome: Outcome.NotExecuted,
+    next: "something other than the provisioner wrote to this stream; restore it from a backup",
+  });
+}
+
+async function readStored(store: Store, digest: string): Promise<Uint8Array | undefined> {
+  return (await leaderLast(store.store, store.names.epc, subjectOf(store, digest)))?.data;
+}
+
+const subjectOf = ({ space }: Store, digest: string): string => planeSubject(space, { plane: "epc", digest });
+
+export function artifactFetcher({
+  store,
+  names,
+  space,
+}: Pick<SpaceContext, "store" | "names" | "space">): FetchArtifact {
+  return async (digest) => (await leaderLast(store, names.epc, planeSubject(space, { plane: "epc", digest })))?.data;
+}

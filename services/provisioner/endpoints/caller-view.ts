@@ -1,0 +1,54 @@
+/**
+ * `caller-view`: returns a caller's capabilities for an endpoint, so that the endpoint can filter `describe` without
+ * trusting the caller.
+ *
+ * Invariants
+ * 1. Only the endpoint's owner may ask, and only that endpoint's capabilities are returned. An endpoint name never
+ *    changes owner.
+ * 2. Every request reads from the stream leader, so a reduced grant applies immediately.
+ */
+import { isKvTombstone, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
+import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { endpointOwner } from "../../../shared/endpoints/server/records.ts";
+import type { SpaceContext } from "../context.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+
+type Store = Pick<SpaceContext, "store" | "names"> & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
+
+export async function callerView(
+  context: Store,
+  requester: Caller,
+  { endpoint, caller }: CallerViewArgs,
+): Promise<CallerViewAnswer> {
+  if (context.settings.auth === "open") return { capabilities: null };
+  if ((await endpointOwner(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
+  const granted = await readCapabilities(context, caller);
+  return { capabilities: granted.filter((text) => isForEndpoint(text, endpoint)) };
+}
+
+function isForEndpoint(text: string, endpoint: string): boolean {
+  const capability = parseCapability(text);
+  return capability?.kind === "endpoint" && capability.endpoint === endpoint;
+}
+
+/** Returns an empty list if the lifecycle's ACL row is missing or invalid. */
+async function readCapabilities({ store, names }: Store, { owner, actor, uid }: CallerViewArgs["caller"]) {
+  const { acl } = names.bucket;
+  const row = await leaderLast(store, bucketStream(acl), kvKey(acl, ledgerKey.acl({ owner, actor }, uid)));
+  if (row === undefined || isKvTombstone(row.headers)) return [];
+  return AclRow.safeParse(parseJson(row.data)).data?.capabilities ?? [];
+}
+
+/** Also used for an unregistered name, so that the error does not reveal which names exist. */
+export function notOwner(endpoint: string): CotalError {
+  return new CotalError(ErrorCode.PermissionDenied, `you do not serve the endpoint ${endpoint} in this space`, {
+    outcome: Outcome.NotExecuted,
+    next: "register an instance of it first; the operator assigns a name with cotal endpoint assign",
+  });
+}

@@ -1,0 +1,47 @@
+/** Authorizes the commands with which an endpoint process changes its own durable state. */
+import type { CallingInstance } from "../../../shared/checkpoints/contract/shapes.ts";
+import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { samePrincipal } from "../../../shared/core/contract/principals.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { EndpointName, isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
+import type { SpaceContext } from "../context.ts";
+import { readSpec } from "./instance-records.ts";
+
+type Store = Pick<SpaceContext, "store" | "names" | "daemon">;
+
+/**
+ * Throws `permission-denied` unless the caller serves the endpoint, and `expired` if a later epoch has taken over the
+ * instance. A daemon may use an epoch that is not registered yet, because it starts serving while it registers.
+ */
+export async function assertCurrentInstance(context: Store, caller: Caller, instance: CallingInstance): Promise<void> {
+  const { endpoint, epoch } = instance;
+  const [allowed, status] = await Promise.all([
+    serves(context, caller, instance),
+    readTyped(context.store, context.names.bucket.records, recordKey("svc", instance, "status"), RegistrationStatus),
+  ]);
+  const current = status?.value.epoch ?? epoch;
+  if (!allowed || (epoch > current && !isCoreEndpoint(endpoint))) {
+    throw notExecuted(ErrorCode.PermissionDenied, `you do not serve this instance of ${endpoint}`, "register it first");
+  }
+  if (epoch < current) {
+    throw notExecuted(
+      ErrorCode.Expired,
+      `epoch ${epoch} of this instance was superseded by epoch ${current}`,
+      "stop this process: another one has taken its place",
+    );
+  }
+}
+
+async function serves(
+  context: Store,
+  { principal }: Caller,
+  { endpoint, instanceId }: CallingInstance,
+): Promise<boolean> {
+  if (!isCoreEndpoint(endpoint)) return (await readSpec(context, endpoint, instanceId))?.spec.owner === principal.owner;
+  // A core endpoint is a built-in one, served by a daemon. All daemons share one owner, which is taken here from the
+  // provisioner's principal, and each is named after its endpoint.
+  return samePrincipal(principal, { ...context.daemon(EndpointName.Provisioner), actor: endpoint });
+}

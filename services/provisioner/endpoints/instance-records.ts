@@ -1,0 +1,100 @@
+/**
+ * Reads and writes an endpoint instance's two KV rows: `svc.<endpoint>.<instanceId>.spec` holds its owner and contract
+ * digests, and `.status` holds its epoch and state, such as "ready".
+ *
+ * Invariants
+ * 1. Callers cache a contract by the spec's KV revision (the registration revision), so an equal spec is not rewritten.
+ * 2. A status from an older epoch is rejected, so a superseded process cannot overwrite its successor's.
+ */
+import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
+import { type BuiltinEndpoint, builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { RegistrationSpec, RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
+import { publishArtifacts } from "./artifacts.ts";
+import type { SpaceContext } from "../context.ts";
+import { changeJson, readJson } from "../../../shared/core/broker/storage/json-rows.ts";
+
+type Store = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
+
+export type Instance = {
+  readonly endpoint: BuiltinEndpoint;
+  readonly instanceId: string;
+  /** The serving principal's owner token. */
+  readonly owner: string;
+};
+
+/**
+ * Registers an instance of a built-in endpoint, and returns its spec's revision. The contract is published first, so
+ * that the spec's digests always resolve.
+ */
+export async function registerInstance(store: Store, { endpoint, instanceId, owner }: Instance): Promise<number> {
+  const contract = builtinContract(endpoint);
+  await publishArtifacts(store, contract.artifacts);
+  return writeSpec(store, instanceId, specOf(endpoint, owner, contract.clusterDigests));
+}
+
+export function specOf(endpoint: string, owner: string, clusterDigests: readonly string[]): RegistrationSpec {
+  return RegistrationSpec.parse({
+    endpoint,
+    owner,
+    clusterDigests: clusterDigests.toSorted(),
+    protocol: { v: PROTOCOL_VERSION },
+  });
+}
+
+/** Returns the spec's revision. */
+export async function writeSpec(store: Store, instanceId: string, spec: RegistrationSpec): Promise<number> {
+  const bucket = store.names.bucket.records;
+  const key = recordKey("svc", { endpoint: spec.endpoint, instanceId }, "spec");
+  await changeJson(store.store, store.writer, { bucket, key }, (current) => {
+    const storedEpoch = RegistrationSpec.safeParse(current).data?.epoch ?? 0;
+    if (spec.epoch !== undefined && storedEpoch > spec.epoch) throw superseded(spec.epoch, storedEpoch);
+    return current !== undefined && canonicalJson(current) === canonicalJson(spec) ? undefined : spec;
+  });
+  const row = await readJson(store.store, bucket, key);
+  if (row !== undefined) return row.revision;
+  throw new CotalError(ErrorCode.Internal, "the registration that was just written is gone", {
+    outcome: Outcome.Unknown,
+    next: "run cotal doctor: the store has lost a row",
+  });
+}
+
+/** The spec of an instance and its revision, from the leader. */
+export async function readSpec(
+  store: Pick<Store, "store" | "names">,
+  endpoint: string,
+  instanceId: string,
+): Promise<{ readonly spec: RegistrationSpec; readonly revision: number } | undefined> {
+  const row = await readJson(
+    store.store,
+    store.names.bucket.records,
+    recordKey("svc", { endpoint, instanceId }, "spec"),
+  );
+  const spec = RegistrationSpec.safeParse(row?.value).data;
+  return row === undefined || spec === undefined ? undefined : { spec, revision: row.revision };
+}
+
+export async function writeStatus(
+  store: Store,
+  { endpoint, instanceId }: { readonly endpoint: string; readonly instanceId: string },
+  status: RegistrationStatus,
+): Promise<void> {
+  const location = {
+    bucket: store.names.bucket.records,
+    key: recordKey("svc", { endpoint, instanceId }, "status"),
+  };
+  await changeJson(store.store, store.writer, location, (current) => {
+    const before = RegistrationStatus.safeParse(current).data;
+    if (before !== undefined && before.epoch > status.epoch) throw superseded(status.epoch, before.epoch);
+    return { ...status };
+  });
+}
+
+function superseded(epoch: number, storedEpoch: number): CotalError {
+  return new CotalError(ErrorCode.Expired, `epoch ${epoch} of this instance was superseded by epoch ${storedEpoch}`, {
+    outcome: Outcome.NotExecuted,
+    next: "stop this process: another one has taken its place",
+  });
+}

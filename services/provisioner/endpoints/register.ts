@@ -1,0 +1,46 @@
+/**
+ * `register`: records a daemon instance's status, or issues a credential to a custom endpoint (`../serving/`).
+ *
+ * Daemons send no contract, because theirs is built in. Each may register only its own endpoint and instances.
+ */
+import type { z } from "zod";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { samePrincipal } from "../../../shared/core/contract/principals.ts";
+import { type Caller, EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { isInstanceOf } from "../../../shared/endpoints/contract/wire/instances.ts";
+import { isBuiltinEndpoint } from "../../../shared/profiles/builtin-contracts.ts";
+import type {
+  BuiltinRegisterArgs,
+  RegisterAnswer,
+  RegisterArgs,
+} from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import type { SpaceContext } from "../context.ts";
+import { registerInstance, writeStatus } from "./instance-records.ts";
+import { registerService, renewService } from "./registration.ts";
+
+export async function register(context: SpaceContext, caller: Caller, args: RegisterArgs): Promise<RegisterAnswer> {
+  // Only a daemon sends `state`. A custom endpoint sends `epoch` to renew, and omits it to register.
+  if ("state" in args) return registerDaemon(context, caller, args);
+  return "epoch" in args ? renewService(context, caller, args) : registerService(context, caller, args);
+}
+
+async function registerDaemon(
+  context: SpaceContext,
+  { principal, uid }: Caller,
+  { endpoint, instanceId, epoch, state }: z.infer<typeof BuiltinRegisterArgs>,
+): Promise<RegisterAnswer> {
+  const daemon = isBuiltinEndpoint(endpoint) ? context.daemon(endpoint) : undefined;
+  // A manager generates and stores its instance ID, so any is accepted. Other daemons' IDs derive from their UID.
+  const isValidId = endpoint === EndpointName.Manager || isInstanceOf(uid, instanceId);
+  const isOwnInstance = daemon !== undefined && samePrincipal(daemon, principal) && isValidId;
+  if (!isBuiltinEndpoint(endpoint) || !isOwnInstance) {
+    throw new CotalError(ErrorCode.PermissionDenied, `this caller is not the daemon that serves ${endpoint} here`, {
+      outcome: Outcome.NotExecuted,
+      next: "a built-in endpoint can be registered only by its own daemon",
+    });
+  }
+  const instance = { endpoint, instanceId, owner: principal.owner };
+  const registrationRevision = await registerInstance(context, instance);
+  await writeStatus(context, instance, { epoch, state, observedSpecRevision: registrationRevision });
+  return { registrationRevision, instanceId, epoch };
+}

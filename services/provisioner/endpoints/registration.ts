@@ -1,0 +1,195 @@
+/**
+ * Registers user-defined endpoints and renews their credentials (§13.7).
+ *
+ * Steps: validate the contract, freeze the instance's gate (`shared/identity/server/instances`), publish the artifacts, write the
+ * governance head, spec and status, open the gate, then record and return the credential. Every step is idempotent.
+ *
+ * Invariants
+ * 1. The name, contract and key are validated before the first write.
+ * 2. The owner comes from the request subject. The caller supplies only its contract and key.
+ * 3. Registrations are rate-limited per owner, because each leaves permanent rows.
+ * 4. A credential covers one instance and epoch. It expires within minutes, because in a static space it cannot be
+ *    revoked without the operator key.
+ */
+import { createHash } from "node:crypto";
+import {
+  CotalError,
+  ErrorCode,
+  Outcome,
+  notExecuted,
+  toCotalError,
+  withOutcome,
+  RETRY_AFTER,
+} from "../../../shared/core/contract/errors.ts";
+import { generateLifecycleUid, encodeToken } from "../../../shared/core/contract/principals.ts";
+import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import type { Caller } from "../../../shared/endpoints/contract/wire/grammar.ts";
+import { governedBindings } from "../../../shared/endpoints/contract/schema/traits.ts";
+import type {
+  RegisterAnswer,
+  ServeCredential,
+  ServiceRegisterArgs,
+  ServiceRenewArgs,
+} from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { RegistrationStatus, type RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
+import { mintInstanceJwt } from "../../../shared/profiles/instance-jwt.ts";
+import { artifactFetcher, publishArtifacts } from "./artifacts.ts";
+import type { Serving, SpaceContext } from "../context.ts";
+import { changeJson } from "../../../shared/core/broker/storage/json-rows.ts";
+import { readSpec, specOf, writeSpec, writeStatus } from "./instance-records.ts";
+import { assertCustomEndpointName } from "./endpoint-names.ts";
+import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
+import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
+import { assertKeepsTraits } from "../delegation/traits.ts";
+import { readTyped } from "../../../shared/core/broker/storage/typed-rows.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+
+export async function registerService(
+  context: SpaceContext,
+  { principal: { owner, actor }, uid }: Caller,
+  { endpoint, instanceId: requestedId, userKey, clusterDigests, artifacts }: ServiceRegisterArgs,
+): Promise<RegisterAnswer> {
+  assertCustomEndpointName(endpoint);
+  // `serving` holds the ledger and signing key (unrelated to Serving over HTTP). An open space has neither.
+  const { serving } = context;
+  enforceRateLimit(context, owner);
+  const published = artifactFetcher(context);
+  const spec = specOf(endpoint, owner, [...new Set(clusterDigests)]);
+  const { submitted, commands } = await preflight(async () => {
+    const contract = await readSubmittedContract(clusterDigests, artifacts, published);
+    const names = contract.commands.map(({ name }) => name);
+    // A trial mint, which throws if the key or a command is invalid. Its result is discarded.
+    if (serving !== undefined)
+      await mint(context, serving, { ...WORST_CASE, endpoint, host: { owner, actor, uid }, userKey, commands: names });
+    await checkGovernanceHead(context, { spec, submitted: contract, published });
+    return { submitted: contract, commands: names };
+  });
+
+  const pending =
+    serving === undefined
+      ? await beginInOpenSpace(context, endpoint, requestedId)
+      : await serving.ledger.begin({ endpoint, owner, userKey, instanceId: requestedId });
+  const { instanceId, epoch } = pending;
+  await publishArtifacts(context, submitted.artifacts);
+  const instanceSpec = { ...spec, epoch, ...activationOf(submitted.commands) };
+  await updateGovernanceHead(context, { opId: pending.opId, instanceId, spec: instanceSpec, submitted, published });
+  const registrationRevision = await writeSpec(context, instanceId, instanceSpec);
+  const status = { epoch, state: "starting", observedSpecRevision: registrationRevision };
+  await writeStatus(context, { endpoint, instanceId }, status);
+  const answer = { registrationRevision, instanceId, epoch };
+  if (serving === undefined) return answer;
+  await serving.ledger.open({ ...pending, endpoint, registrationRevision });
+  const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
+  return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
+}
+
+/** Sets `activation` for a virtual endpoint: one that has only pools, and so needs no running instance. */
+function activationOf(commands: SubmittedContract["commands"]): Pick<RegistrationSpec, "activation"> {
+  if (commands.length === 0 || commands.some(({ pool }) => pool === undefined)) return {};
+  return { activation: { capacity: commands.reduce((sum, { pool }) => sum + (pool?.capacity ?? 0), 0) } };
+}
+
+/** Keeps a crash-looping service from filling the ledger. */
+export function enforceRateLimit({ registrations }: SpaceContext, owner: string): void {
+  // `wait` returns the seconds until a token is available, or 0. `take` consumes one only if it is available.
+  const wait = registrations.wait(owner);
+  registrations.take(owner);
+  if (wait === 0) return;
+  throw new CotalError(ErrorCode.ResourceExhausted, "this owner's endpoints register too often", {
+    outcome: Outcome.NotExecuted,
+    next: "try again later, and check whether a service is restarting repeatedly",
+    details: [{ kind: RETRY_AFTER, ms: wait * 1000 }],
+  });
+}
+
+/** Runs checks that write nothing, and marks their errors `not-executed`. */
+async function preflight<T>(check: () => Promise<T>): Promise<T> {
+  try {
+    return await check();
+  } catch (error) {
+    throw withOutcome(toCotalError(error), Outcome.NotExecuted);
+  }
+}
+
+/** Issues a new credential for the same instance, epoch and contract. */
+export async function renewService(
+  context: SpaceContext,
+  { principal: { owner, actor }, uid }: Caller,
+  { endpoint, instanceId, epoch, userKey }: ServiceRenewArgs,
+): Promise<RegisterAnswer> {
+  assertCustomEndpointName(endpoint);
+  const found = await readSpec(context, endpoint, instanceId);
+  if (found === undefined || found.spec.owner !== owner) {
+    throw notExecuted(
+      ErrorCode.NotFound,
+      `${endpoint} has no instance ${instanceId} that belongs to this owner`,
+      "register it again",
+    );
+  }
+  if (found.spec.epoch !== epoch) {
+    throw notExecuted(
+      ErrorCode.Expired,
+      `epoch ${epoch} of this instance is no longer current`,
+      "stop this process, or register again",
+    );
+  }
+  const answer = { registrationRevision: found.revision, instanceId, epoch };
+  const { serving } = context;
+  if (serving === undefined) return answer;
+  const authority = await readTyped(
+    context.store,
+    context.names.bucket.records,
+    authorityKey(instanceId),
+    AuthorityRow,
+  );
+  if (authority?.value.family !== serving.family) {
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      `instance ${instanceId} was registered under another kind of authority`,
+    );
+  }
+  const published = artifactFetcher(context);
+  const clusters = await Promise.all(found.spec.clusterDigests.map((digest) => fetchCluster(digest, published)));
+  await assertKeepsTraits(context, endpoint, governedBindings(clusters));
+  const commands = clusters.flatMap((cluster) => cluster.commands.map(({ name }) => name));
+  const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
+  return { ...answer, credential: await recordAndMint(context, serving, mintInput) };
+}
+
+type MintInput = Omit<InstanceLogin, "inboxNonce" | "expires">;
+
+/** The longest possible values, for the trial mint that runs before the real ones are known. */
+const WORST_CASE = {
+  instanceId: "x".repeat(32),
+  epoch: Number.MAX_SAFE_INTEGER,
+  inboxNonce: "x".repeat(26),
+  expires: 1,
+};
+
+async function recordAndMint(context: SpaceContext, serving: Serving, mintInput: MintInput): Promise<ServeCredential> {
+  const expires = Math.floor(context.now() / 1000) + serving.lifeSeconds;
+  const { endpoint, host, instanceId, epoch, userKey } = mintInput;
+  // Derived from the key, so that a renewed credential keeps its inbox.
+  const inboxNonce = encodeToken(createHash("sha256").update(userKey).digest(), 26);
+  const login = { ...mintInput, inboxNonce, expires };
+  const calloutJwt = await serving.recordLogin(login);
+  await serving.ledger.enter({ endpoint, owner: host.owner, instanceId, epoch, userKey, expires });
+  return { jwt: calloutJwt ?? (await mint(context, serving, login)), inboxNonce, expires };
+}
+
+const mint = ({ space, settings }: SpaceContext, { accountKey, signer }: Serving, login: InstanceLogin) =>
+  mintInstanceJwt(login, { space, accountKey, signer, limits: settings.limits.agent });
+
+/** An open space has no authentication, so any caller can take over an instance at a new epoch. */
+async function beginInOpenSpace(context: SpaceContext, endpoint: string, requestedId: string | undefined) {
+  const instanceId = requestedId ?? generateLifecycleUid(context.random);
+  const key = recordKey("svc", { endpoint, instanceId }, "status");
+  const location = { bucket: context.names.bucket.records, key };
+  const status = await changeJson(context.store, context.writer, location, (current) => {
+    const before = RegistrationStatus.safeParse(current).data ?? { epoch: 0, observedSpecRevision: 0 };
+    return { ...before, epoch: before.epoch + 1, state: "starting" };
+  });
+  return { instanceId, epoch: status?.epoch ?? 1, opId: `open-${instanceId}` };
+}

@@ -1,0 +1,57 @@
+/**
+ * Forwards endpoint registration to the auth service, which writes the ledger in a space with sign-in. `assign` gives a
+ * name its owner, `begin` freezes an instance's gate, `open` opens it, and `enter` records the instance's credential.
+ */
+import { AuthCommand, ServiceCommand } from "../../../shared/core/contract/command-names.ts";
+import type { ServingLedger } from "../../../shared/identity/server/instances/types.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ServingAnswer, type ServingArgs } from "../../../shared/identity/contract/shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { OneShotCall } from "../../../shared/daemon/calls.ts";
+import { InstanceLoginAnswer } from "../../../shared/identity/contract/managed-identities.ts";
+import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { SERVICE_AUTHORITY_CLUSTER, StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
+
+/** Long enough for a takeover, which waits for pending logins before it counts connections. */
+const DEADLINE_MS = 20_000;
+/** For `held`, which lists frozen gates. Short, because it is one of many checks under a shared deadline. */
+const LIST_DEADLINE_MS = 3_000;
+
+export function remoteServingLedger(send: OneShotCall): ServingLedger {
+  const call = async (args: ServingArgs, deadlineMs = DEADLINE_MS) =>
+    ServingAnswer.parse(await send(EndpointName.Auth, AuthCommand.Serving, args, deadlineMs));
+  return {
+    assign: async (request) => void (await call({ step: "assign", ...request })),
+    begin: async ({ instanceId, ...request }) => {
+      const { begun } = await call({ step: "begin", ...request, ...(instanceId === undefined ? {} : { instanceId }) });
+      if (begun !== undefined) return begun;
+      throw unexpectedResponse("the auth service's response has no registration");
+    },
+    open: async (request) => void (await call({ step: "open", ...request })),
+    enter: async (request) => void (await call({ step: "enter", ...request })),
+    held: async (cursor) => {
+      const request: ServingArgs = { step: "held", ...(cursor === undefined ? {} : { cursor }) };
+      const { held } = await call(request, LIST_DEADLINE_MS);
+      if (held === undefined) throw unexpectedResponse("the auth service's response has no list of gates");
+      const { cursor: next, gates, unreadable } = held;
+      return { gates, unreadable, ...(next === undefined ? {} : { cursor: next }) };
+    },
+  };
+}
+
+/** Returns the JWT that directs an endpoint instance's logins to the auth callout. */
+export async function requestCalloutJwt(send: OneShotCall, login: InstanceLogin): Promise<string> {
+  return InstanceLoginAnswer.parse(await send(EndpointName.Auth, AuthCommand.InstanceLogin, login, DEADLINE_MS)).jwt;
+}
+
+/** Runs one step, such as `stage` or `renew`, on the instance authority of a user-owned service. */
+export async function requestServiceStep(send: OneShotCall, args: StepArgs): Promise<StepAnswer> {
+  addBuiltinEndpoint(EndpointName.Auth, SERVICE_AUTHORITY_CLUSTER);
+  return StepAnswer.parse(await send(EndpointName.Auth, ServiceCommand.Authority, args, DEADLINE_MS));
+}
+
+const unexpectedResponse = (message: string) =>
+  new CotalError(ErrorCode.Internal, message, {
+    next: "check that the auth service and the provisioner run the same version",
+  });

@@ -1,0 +1,81 @@
+/** Submits actions and opens their goals, for one caller on one connection (§13.6). */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { ReadCommand } from "../../core/contract/command-names.ts";
+import { GoalAnswer, GoalsAnswer } from "../contract/goal-shapes.ts";
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
+import { type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { submitterOf } from "../contract/subjects.ts";
+import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
+import { callOn } from "../../endpoints/client/caller.ts";
+import { closedBeforeSend } from "../../endpoints/client/call-errors.ts";
+import type { RequestTransport } from "../../endpoints/client/transport.ts";
+import { checkDeadline } from "../../endpoints/client/request.ts";
+import { type GoalDeps, openGoal } from "./handle.ts";
+import { type Notices, subscribeToNotices } from "./notices.ts";
+import { type SubmittedCommand, encodeSubmission, sendSubmission } from "./submit.ts";
+import type { Goals } from "./types.ts";
+
+export type GoalsOptions = {
+  readonly nc: NatsConnection;
+  readonly transport: RequestTransport;
+  readonly caller: Caller;
+  /** The caller's display name, sent in the `from` field of each submission. */
+  readonly name: string;
+  /** Finds a command's contract and checks the arguments. By default only untargeted built-in actions are known. */
+  readonly resolve?: (
+    endpoint: string,
+    command: string,
+    args: unknown,
+    deadlineMs: number,
+  ) => Promise<SubmittedCommand>;
+};
+
+const READ_TIMEOUT_MS = 5000;
+
+export function createGoals({ nc, transport, caller, name, resolve = builtinAction }: GoalsOptions): Goals {
+  const call = callOn(transport);
+  const submitter = submitterOf(caller);
+  let notices: Notices | undefined;
+  const deps: GoalDeps & { readonly name: string } = {
+    nc,
+    transport,
+    name,
+    submitter,
+    watch: (endpoint, id) => {
+      if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(`the goal ${id}`);
+      return (notices ??= subscribeToNotices(nc, transport.space, submitter))(endpoint, id);
+    },
+    read: async (args, deadlineMs = READ_TIMEOUT_MS) =>
+      GoalAnswer.parse((await call(EndpointName.Delivery, ReadCommand.Goal, args, { deadlineMs })).data),
+  };
+  return {
+    open: (endpoint, id) => openGoal(deps, endpoint, id),
+    submit: async (endpoint, command, args, options = {}) => {
+      const { deadlineMs = DEFAULT_DEADLINE_MS } = options;
+      checkDeadline(deadlineMs);
+      const deadline = performance.now() + deadlineMs;
+      const contract = await resolve(endpoint, command, args, deadlineMs);
+      const submission = encodeSubmission(deps, endpoint, contract, args, { ...options, deadlineMs });
+      await sendSubmission(deps, submission, deadline);
+      // A generated id is always a new goal. An id that the caller chose may name an existing one.
+      return openGoal(deps, endpoint, submission.id, options.id === undefined);
+    },
+    list: async function* (filter = {}) {
+      let cursor: number | undefined;
+      do {
+        const page = GoalsAnswer.parse(
+          (await call(EndpointName.Delivery, ReadCommand.Goals, { ...filter, cursor })).data,
+        );
+        yield* page.goals;
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+    },
+  };
+}
+
+export async function builtinAction(endpoint: string, name: string): Promise<SubmittedCommand> {
+  const digests = builtinDigests(endpoint, name);
+  if (digests === undefined) throw notExecuted(ErrorCode.NotFound, `${endpoint} has no built-in action ${name}`);
+  return { ...digests, name, class: "journal", targeted: false, action: {} };
+}

@@ -1,0 +1,108 @@
+/**
+ * Implements `session.goals`. It looks up an action's contract before submitting: from a running instance, or from the
+ * endpoint's stored registration if none answers.
+ */
+import { isCode } from "../../core/broker/errors.ts";
+import { ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { type FetchArtifact, documentClosure } from "../../endpoints/contract/schema/closure.ts";
+import { contractDocument } from "../../endpoints/contract/schema/contract.ts";
+import { fetchCluster } from "../../endpoints/contract/schema/resolve.ts";
+import { createValidators } from "../../endpoints/contract/schema/validators.ts";
+import { DESCRIBE } from "../../endpoints/contract/wire/names.ts";
+import { createArtifacts } from "../../endpoints/client/artifacts.ts";
+import { builtinDigests } from "../../endpoints/client/builtin-digests.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+import { checkArgs } from "../../endpoints/client/payloads.ts";
+import { readEndpoints } from "../../endpoints/client/registry.ts";
+import { type VerifiedCommand, createResolver } from "../../endpoints/client/resolve.ts";
+import { type GoalsOptions, builtinAction, createGoals } from "./goals.ts";
+import type { Goals } from "./types.ts";
+
+const DESCRIBE_TIMEOUT_MS = 3000;
+const READ_TIMEOUT_MS = 10_000;
+
+export function createSessionGoals(options: GoalsOptions, call: Call): Goals {
+  let resolver: ReturnType<typeof createActionResolver> | undefined;
+  const goals = createGoals({
+    ...options,
+    // A built-in action needs no lookup, so it can be submitted while its daemon is starting.
+    resolve: (endpoint, command, ...rest) =>
+      builtinDigests(endpoint, command) === undefined
+        ? (resolver ??= createActionResolver(call)).resolve(endpoint, command, ...rest)
+        : builtinAction(endpoint, command),
+  });
+  return {
+    ...goals,
+    submit: (endpoint, command, args, submitOptions) =>
+      goals.submit(endpoint, command, args, submitOptions).catch((thrown: unknown) => {
+        const { code, outcome } = toCotalError(thrown);
+        if (code !== ErrorCode.ContractMismatch || outcome !== Outcome.NotExecuted) throw thrown;
+        resolver?.forget(endpoint);
+        // The cached contract may be outdated, so submit once more. A rejected id stays rejected, so this needs a new
+        // id and is not possible if the caller chose one.
+        if (submitOptions?.id !== undefined) throw thrown;
+        return goals.submit(endpoint, command, args, submitOptions);
+      }),
+  };
+}
+
+function createActionResolver(call: Call) {
+  const validators = createValidators();
+  const fetch = createArtifacts({ call, deadlineMs: READ_TIMEOUT_MS });
+  const resolver = createResolver({
+    fetch,
+    describe: async (endpoint) => {
+      try {
+        const { data, ...by } = await call(endpoint, DESCRIBE, undefined, { deadlineMs: DESCRIBE_TIMEOUT_MS });
+        return { data, by };
+      } catch (thrown) {
+        const isDown = isCode(thrown, ErrorCode.Unavailable) || isCode(thrown, ErrorCode.DeadlineExceeded);
+        const registered = isDown ? await describeFromRegistry(call, fetch, endpoint) : undefined;
+        if (registered === undefined) throw thrown;
+        return registered;
+      }
+    },
+  });
+  return {
+    forget: resolver.forget,
+    /** Checks the arguments too, because a rejection would use up the goal's id. */
+    resolve: async (
+      endpoint: string,
+      name: string,
+      args: unknown,
+      deadlineMs: number,
+    ): Promise<VerifiedCommand["command"]> => {
+      const check = (resolved: VerifiedCommand): VerifiedCommand["command"] => {
+        checkArgs(validators, resolved, args, `${endpoint} ${name}`);
+        return resolved.command;
+      };
+      const cached = resolver.ready(endpoint, name);
+      try {
+        if (cached !== undefined) return check(cached);
+      } catch {
+        // Arguments that fail the cached schema may be valid under a newer one.
+        resolver.forget(endpoint);
+      }
+      return check(await resolver.command(endpoint, name, deadlineMs));
+    },
+  };
+}
+
+/** Builds the descriptor of the most recently registered instance. */
+export async function describeFromRegistry(call: Call, fetch: FetchArtifact, endpoint: string) {
+  const instances = await readEndpoints(call, READ_TIMEOUT_MS, endpoint);
+  const [latest] = instances.toSorted((a, b) => b.registrationRevision - a.registrationRevision);
+  if (latest === undefined) return undefined;
+  const { instanceId, epoch = 0, protocol, registrationRevision, clusterDigests } = latest;
+  const clusters = await Promise.all(
+    clusterDigests.map(async (digest) => ({ ...(await fetchCluster(digest, fetch)), digest })),
+  );
+  const commands = clusters.flatMap(({ urn, commands: declared }) =>
+    declared.map((command) => ({
+      ...command,
+      cluster: urn,
+      contractDigest: documentClosure(contractDocument(urn, command)).digest,
+    })),
+  );
+  return { data: { endpoint, protocol, registrationRevision, clusters, commands }, by: { instanceId, epoch } };
+}

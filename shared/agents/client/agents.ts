@@ -1,0 +1,204 @@
+/** The client of the `manager` endpoint. */
+import type { z } from "zod";
+import { pollInterval } from "../../core/async/timings.ts";
+import { pause } from "../../core/async/wait.ts";
+import { isCode } from "../../core/broker/errors.ts";
+import * as shape from "../contract/manager-shapes.ts";
+import { defaultAgentName } from "../../core/contract/agent-names.ts";
+import * as workspace from "../contract/workspace.ts";
+import { digestOf } from "../../core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { retryTransient } from "../../endpoints/client/transient.ts";
+import type { Session } from "../../sdk/session/types.ts";
+import type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./types.ts";
+import { MANAGER_CLUSTER } from "../contract/manager.ts";
+import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
+
+type Transport = Pick<Session, "call" | "goals">;
+type Request = <T>(command: string, args: object, answer: z.ZodType<T>) => Promise<T>;
+
+const DEADLINE_MS = 20_000;
+/** How long `despawn` and a restart wait for the agent. */
+const SETTLE_MS = 60_000;
+const POLL_MS = pollInterval(500);
+const LOG_PAGE = 1000;
+const NEVER = new AbortController().signal;
+
+/** Returns the API for managed agents, acting as the session's actor. */
+export function agentsOf(session: Transport): Agents {
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, workspace.WORKSPACE_CLUSTER);
+  const request: Request = async (command, args, answer) =>
+    answer.parse((await session.call(EndpointName.Manager, command, args, { deadlineMs: DEADLINE_MS })).data);
+  const callOnAgent = async (command: string, agent: AgentAddress, args: object = {}): Promise<shape.AgentInfo> =>
+    request(command, { ...args, agent: refOf(agent) }, shape.AgentInfo);
+  const get: Agents["get"] = (agent) => callOnAgent("inspect", agent);
+  const runAction = async (
+    command: string,
+    args: object,
+    { goalId, signal }: AgentGoalOptions = {},
+  ): Promise<unknown> => {
+    const goal = await session.goals.submit(
+      EndpointName.Manager,
+      command,
+      args,
+      goalId === undefined ? {} : { id: goalId },
+    );
+    return goal.result(signal === undefined ? {} : { signal });
+  };
+  return {
+    spawn: async (args, options) =>
+      shape.AgentInfo.parse(await runAction("spawn", checked(shape.SpawnArgs, args), options)),
+    turn: async (args, options) =>
+      shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
+    ask: async (args, options) =>
+      shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
+    exec: async (args, options) =>
+      workspace.ExecResult.parse(await runAction("exec", checked(workspace.ExecArgs, args), options)),
+    diff: async (args, options) =>
+      workspace.Change.parse(await runAction("diff", checked(workspace.DiffArgs, args), options)),
+    land: async (args, options) =>
+      workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
+    async *patch(change) {
+      let offset: number | undefined = 0;
+      while (offset !== undefined) {
+        const args: workspace.PatchArgs = checked(workspace.PatchArgs, { change, offset });
+        const { text, next } = await request("patch", args, workspace.PatchPart);
+        yield text;
+        offset = next;
+      }
+    },
+    worktrees: () => request("worktrees", {}, workspace.WorktreesAnswer),
+    removeWorktree: async ({ worktree, run }) =>
+      request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),
+    cancel: async (goalId) => {
+      await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
+    },
+    list: (filter = {}) => request("ps", filter, shape.PsAnswer),
+    get,
+    control: async (agent, action) => {
+      const info = await waitWhile("restarting", await callOnAgent("control", agent, { action }), get);
+      if (info.ended === undefined) return info;
+      throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} has ended: ${info.ended.reason}`, {
+        next: "spawn it again",
+      });
+    },
+    membership: (agent, action, channel) => callOnAgent("membership", agent, { action, channel }),
+    despawn: async (agent, options) => waitWhile("stopping", await callOnAgent("despawn", agent, options), get),
+    waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
+    logs: (agent, options = {}) => readLog(request, () => get(agent), options),
+    personas: async (name) => request("personas", checked(shape.PersonasArgs, { name }), shape.PersonasAnswer),
+    definePersona: (name, text) => setPersona(request, name, text),
+    removePersona: (name) => setPersona(request, name, null),
+    managers: () => request("status", {}, shape.StatusAnswer),
+  };
+}
+
+/** Returns why a `spawn`, `turn` or `ask` failed, if the manager gave one of the reasons that programs act on. */
+export function agentFailure(error: unknown): shape.AgentFailure | undefined {
+  const detail = toCotalError(error).details.find(({ kind }) => kind === shape.AGENT_FAILURE);
+  return shape.AgentFailure.safeParse(detail?.["reason"]).data;
+}
+
+/** Returns the `personaVersion` of an agent that is spawned from a persona file with this text. */
+export const personaVersion = (text: string): string => digestOf(text);
+
+/** Validates arguments, and drops the undefined fields that canonical JSON would reject. */
+function checked<T>(schema: z.ZodType<T>, args: T): T {
+  const parsed = schema.safeParse(args);
+  if (parsed.success) return JSON.parse(JSON.stringify(parsed.data)) as T;
+  const [issue] = parsed.error.issues;
+  throw badRequest(`invalid ${issue?.path.join(".") || "arguments"}: ${issue?.message}`);
+}
+
+export function refOf(agent: AgentAddress): shape.AgentRef {
+  if (typeof agent !== "string") return checked(shape.AgentRef, { ...agent, name: agentName(agent.name) });
+  const dot = agent.indexOf(".");
+  const name = agentName(agent.slice(dot + 1).replace(/^@/, ""));
+  return checked(shape.AgentRef, dot === -1 ? { name } : { name, owner: agent.slice(0, dot) });
+}
+
+/** Leaves a name that is not text for the schema to report. */
+const agentName = (name: string): string => (typeof name === "string" ? defaultAgentName(name) : name);
+
+const withRef = <T extends { readonly agent: shape.AgentRef }>(args: T): T => ({ ...args, agent: refOf(args.agent) });
+
+const ignoring =
+  (code: ErrorCode) =>
+  (thrown: unknown): undefined => {
+    if (isCode(thrown, code)) return undefined;
+    throw thrown;
+  };
+
+async function waitWhile(
+  state: shape.AgentState,
+  first: shape.AgentInfo,
+  get: Agents["get"],
+): Promise<shape.AgentInfo> {
+  const deadline = performance.now() + SETTLE_MS;
+  let info = first;
+  while (info.state === state && performance.now() < deadline) {
+    await pause(POLL_MS, undefined);
+    info = await retryTransient(() => get(first), NEVER, deadline - performance.now());
+  }
+  if (info.state !== state) return info;
+  throw new CotalError(
+    ErrorCode.DeadlineExceeded,
+    `${info.name} is still ${state}${info.detail ? `: ${info.detail}` : ""}`,
+    {
+      outcome: Outcome.Executed,
+      next: "the manager keeps trying; check cotal ps",
+    },
+  );
+}
+
+async function waitUntilDown(
+  get: Agents["get"],
+  agent: AgentAddress,
+  signal: AbortSignal,
+): Promise<shape.AgentEnd | undefined> {
+  let pinned = agent;
+  const read = (): Promise<shape.AgentInfo | undefined> => get(pinned).catch(ignoring(ErrorCode.NotFound));
+  while (!signal.aborted) {
+    const info = await retryTransient(read, signal);
+    if (info === undefined || info.ended !== undefined) return info?.ended;
+    // `info` includes the agent's UID, so a later agent with the same name is not mistaken for this one.
+    pinned = info;
+    await pause(POLL_MS, signal);
+  }
+  throw notExecuted(ErrorCode.Cancelled, "the wait for the agent was cancelled");
+}
+
+async function* readLog(
+  request: Request,
+  find: () => Promise<shape.AgentInfo>,
+  options: LogOptions,
+): AsyncGenerator<shape.LogEntry> {
+  const { limit = 200, follow = false, signal = NEVER } = options;
+  const agent = refOf(await find());
+  let after: number | undefined;
+  const read = (): Promise<shape.LogsAnswer> =>
+    request("logs", { agent, after, limit: after === undefined ? limit : Math.max(limit, LOG_PAGE) }, shape.LogsAnswer);
+  while (!signal.aborted) {
+    const { entries, truncated, ended } = await (follow ? retryTransient(read, signal) : read());
+    yield* entries;
+    after = entries.at(-1)?.seq ?? after ?? 0;
+    if (truncated) continue;
+    if (ended || !follow) return;
+    await pause(POLL_MS, signal);
+  }
+}
+
+async function setPersona(request: Request, name: string, text: string | null): Promise<shape.PersonaSetAnswer> {
+  try {
+    return await request("persona-set", checked(shape.PersonaSetArgs, { name, text }), shape.PersonaSetAnswer);
+  } catch (thrown) {
+    const { code, outcome, message } = toCotalError(thrown);
+    if (outcome !== Outcome.Unknown) throw thrown;
+    throw new CotalError(code, `the persona ${name} may or may not have been changed: ${message}`, {
+      outcome,
+      next: `read it with cotal persona show ${name} before you rely on it`,
+      cause: thrown,
+    });
+  }
+}

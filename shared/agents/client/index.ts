@@ -1,0 +1,45 @@
+/**
+ * Starts and controls managed agents.
+ *
+ * ```ts
+ * const agents = agentsOf(session);
+ * const reviewer = await agents.spawn({ persona: "reviewer" });
+ * const { note } = await agents.turn({ agent: reviewer, prompt: "Review the last commit." });
+ * await agents.despawn(reviewer);
+ * ```
+ */
+export { agentFailure, agentsOf, personaVersion } from "./agents.ts";
+export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./types.ts";
+export type {
+  AgentEnd,
+  AgentFailure,
+  AgentInfo,
+  AgentState,
+  AskArgs,
+  AskResult,
+  ControlAction,
+  LaunchCheck,
+  LogEntry,
+  ManagerInfo,
+  PersonaInfo,
+  SpawnArgs,
+  TurnArgs,
+  TurnResult,
+} from "../contract/manager-shapes.ts";
+export type {
+  Change,
+  ChangeRef,
+  DiffArgs,
+  ExecArgs,
+  ExecResult,
+  LandArgs,
+  LandResult,
+  RemovedWorktree,
+  WorktreeInfo,
+  WorktreeRef,
+  WorktreesAnswer,
+} from "../contract/workspace.ts";
+export type { Usage } from "../contract/usage.ts";
+export { attach } from "./attach.ts";
+export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
+export { type TransferOptions, transferTranscript } from "./transfer.ts";

@@ -1,0 +1,43 @@
+/** Follows an agent whose spawn ended as `uncertain`, which happens when it needs more than 30 seconds to start. */
+import { pause } from "../../core/async/wait.ts";
+import { GOAL_DETAIL } from "../../actions/contract/goal-shapes.ts";
+import type { AgentInfo, SpawnArgs } from "../contract/manager-shapes.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../core/contract/errors.ts";
+import type { Agents } from "./types.ts";
+
+export const SLOW_START = { limitMs: 300_000, pollMs: 1000 } as const;
+
+/**
+ * Returns the agent if it is ready, and throws if it has ended. If `inspect` fails, the result is `absent` for
+ * `not-found` and otherwise `starting`.
+ */
+export async function checkStart(inspect: Promise<AgentInfo>): Promise<AgentInfo | "starting" | "absent"> {
+  const info = await inspect.catch((thrown: unknown) => toCotalError(thrown));
+  if (info instanceof CotalError) return info.code === ErrorCode.NotFound ? "absent" : "starting";
+  if (info.ended === undefined) return info.state === "starting" || info.state === "stopping" ? "starting" : info;
+  throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} did not start: ${info.ended.reason}`, {
+    next: `read cotal logs ${info.name}`,
+  });
+}
+
+/** Like `agents.spawn`, but if the outcome is uncertain, calls `onSlow` and keeps waiting. */
+export async function spawnAndWait(
+  agents: Agents,
+  args: SpawnArgs & { name: string },
+  onSlow: () => void,
+): Promise<AgentInfo> {
+  try {
+    return await agents.spawn(args);
+  } catch (thrown) {
+    const goal = toCotalError(thrown).details.find(({ kind }) => kind === GOAL_DETAIL);
+    if (goal?.["state"] !== "uncertain") throw thrown;
+    onSlow();
+    const deadline = performance.now() + SLOW_START.limitMs;
+    for (;;) {
+      const agent = await checkStart(agents.get({ name: args.name }));
+      if (typeof agent === "object") return agent;
+      if (agent === "absent" || performance.now() >= deadline) throw thrown;
+      await pause(SLOW_START.pollMs, undefined);
+    }
+  }
+}

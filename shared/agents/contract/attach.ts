@@ -1,0 +1,21 @@
+/** Contract of the manager command that opens a session with an agent. */
+import { z } from "zod";
+import { AgentInfo, AgentRef } from "./manager-shapes.ts";
+import { USER_NKEY } from "../../core/contract/grammar.ts";
+import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { SessionGrant } from "../../delegation/contract/sessions.ts";
+
+/**
+ * The session is already open. To join it, connect with `sentinel` and the request's `userKey`, or present `grant` at
+ * the token exchange.
+ */
+export const AttachAnswer = z.object({ agent: AgentInfo, grant: SessionGrant, sentinel: z.string() });
+export type AttachAnswer = z.infer<typeof AttachAnswer>;
+
+const AttachArgs = z.strictObject({ agent: AgentRef, userKey: z.string().regex(USER_NKEY) });
+
+export const ATTACH_CLUSTER = defineCluster({
+  urn: "ai.cotal.attach.v1",
+  revision: 1,
+  commands: [{ name: "attach", class: "ephemeral", effect: "write", input: AttachArgs, output: AttachAnswer }],
+});

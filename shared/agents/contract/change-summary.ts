@@ -1,0 +1,29 @@
+/** Describes a change for the person who is asked about it. */
+import type { Change } from "./workspace.ts";
+
+const MAX_FILES = 20;
+const MAX_NAME_LENGTH = 100;
+
+const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+/** Agents choose file names, so one that could pass for another line is quoted. */
+function printable(name: string): string {
+  const text = /[\p{C}\p{Zl}\p{Zp}]/u.test(name) ? JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "?") : name;
+  return text.length <= MAX_NAME_LENGTH ? text : `…${text.slice(-MAX_NAME_LENGTH)}`;
+}
+
+export function describeChange(change: Change): string {
+  const { base, commit, branch, files, moreFiles, added, removed, behind, ignored = [] } = change;
+  const total = files.length + moreFiles;
+  const listed = files.slice(0, MAX_FILES);
+  return [
+    `${plural(total, "file")} changed, +${added} -${removed}, on ${printable(branch)}`,
+    ...listed.map((file) => `  ${printable(file)}`),
+    ...(total > listed.length ? [`  and ${total - listed.length} more`] : []),
+    ...(ignored.length > 0 ? ["Left out because Git ignores them, although tests in the worktree can use them:"] : []),
+    ...ignored.slice(0, MAX_FILES).map((file) => `  ${printable(file)}`),
+    ...(ignored.length > MAX_FILES ? ["  and more"] : []),
+    ...(behind > 0 ? [`It is ${plural(behind, "commit")} behind the branch that it started from.`] : []),
+    `Read it with: git diff ${base} ${commit}`,
+  ].join("\n");
+}

@@ -1,0 +1,288 @@
+/** Request and response schemas of the `manager` endpoint. Times are epoch milliseconds. */
+import { z } from "zod";
+import {
+  ID_TOKEN,
+  LIFECYCLE_UID,
+  MAX_CHANNEL_LENGTH,
+  PRINCIPAL_TOKEN,
+  ROLE_TOKEN,
+} from "../../core/contract/grammar.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { Usage } from "./usage.ts";
+
+export const MAX_PERSONA_CHARACTERS = 65_536;
+/** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
+export const SPAWN_READINESS_MS = 30_000;
+
+const count = z.number().int().min(0);
+const uid = z.string().regex(LIFECYCLE_UID);
+const token = z.string().regex(PRINCIPAL_TOKEN, "must be 1 to 64 letters, digits or underscores");
+const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
+const channel = z.string().min(1).max(MAX_CHANNEL_LENGTH);
+const line = z.string().min(1).max(256);
+
+/** Identifies an agent. `owner` defaults to the caller's. With `uid`, a later agent of the same name does not match. */
+export const AgentRef = z.object({ name: token, owner: token.optional(), uid: uid.optional() });
+export type AgentRef = z.infer<typeof AgentRef>;
+
+/** The argument of `Agents.spawn`. */
+export const SpawnArgs = z.strictObject({
+  persona: id,
+  /** Fails with `already-exists` if taken. The default is the persona's name, numbered if needed: `worker_2`. */
+  name: token.optional(),
+  role: z.string().regex(ROLE_TOKEN).optional(),
+  model: line.optional(),
+  /** The model's reasoning level, if the agent program offers one. */
+  variant: line.optional(),
+  /** More channels to join, with permission to read and post. */
+  join: z.array(channel).max(32).optional(),
+  /** Like `join`, but only grants the permissions. */
+  allow: z.array(channel).max(32).optional(),
+  /** Runs the agent in a Git worktree of the workspace, on a branch with this name. */
+  worktree: id.optional(),
+  /** Limits on `turn` and `ask`: their number, and the time since the spawn. */
+  permits: z.strictObject({ turns: count.optional(), wallClockMs: count.optional() }).optional(),
+  /** The agent is retired after more than `maxRestarts` crashes within the window. */
+  supervise: z.strictObject({ maxRestarts: count.max(100).optional(), restartWindowMs: count.optional() }).optional(),
+  /** The workflow run that the agent belongs to. Only that run may set it. */
+  run: id.optional(),
+  /** A label that listings return unchanged. `cotal team` uses it to find its agents. */
+  team: line.optional(),
+  /** A manager's instance id, or a remote manager's name. The default is the one with the most free capacity. */
+  on: id.optional(),
+  /** The digest of a transcript to continue from, as `transferTranscript` returns it. */
+  resume: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/)
+    .optional(),
+});
+export type SpawnArgs = z.infer<typeof SpawnArgs>;
+
+/** The argument of `spawn-custom`. Released clients fix the schema of `spawn`, so it cannot gain these fields. */
+export const CustomSpawnArgs = SpawnArgs.extend({
+  /** The working directory, which must be inside the persona's own. */
+  cwd: z.string().min(1).max(4096).optional(),
+  /** The text of `persona`, under the rules of `persona-set`. Only `save` stores it for other spawns. */
+  definition: z.strictObject({ text: z.string().max(MAX_PERSONA_CHARACTERS), save: z.boolean() }).optional(),
+});
+export type CustomSpawnArgs = z.infer<typeof CustomSpawnArgs>;
+
+/** The last three are final: `stopped` (despawned), `failed` (could not start) and `escalated` (crashed too often). */
+export const AgentState = z.enum([
+  "starting",
+  "idle",
+  "working",
+  "waiting",
+  "paused",
+  "restarting",
+  "stopping",
+  "stopped",
+  "failed",
+  "escalated",
+]);
+export type AgentState = z.infer<typeof AgentState>;
+
+/** Who ended an agent and why. `by` is `owner.actor`, or `manager`. */
+export const AgentEnd = z.object({ at: count, by: z.string(), reason: z.string() });
+export type AgentEnd = z.infer<typeof AgentEnd>;
+
+/** A managed agent and its current state. */
+export const AgentInfo = z.object({
+  name: token,
+  owner: token,
+  /** The lifecycle UID. It is absent until the agent has an identity, and changes only when a backup is restored. */
+  uid: uid.optional(),
+  state: AgentState,
+  /** Explains the state, or warns of a problem. */
+  detail: z.string().optional(),
+  persona: id,
+  /** The digest of the persona's text when the agent was spawned. */
+  personaVersion: z.string(),
+  /** The preset, such as `gemini`. */
+  agent: z.string(),
+  role: z.string().optional(),
+  model: z.string().optional(),
+  /** The process ID of the agent program, on its manager's host. */
+  pid: count.optional(),
+  /** The process ID of the runner, which connects the agent program to the space. */
+  runnerPid: count.optional(),
+  restarts: count,
+  turns: count,
+  /** Model tokens used. Present if the agent program reports its usage. */
+  tokens: count.optional(),
+  /** What the agent program says that its model has cost so far, with a currency such as `USD`. Absent if unknown. */
+  cost: unlisted(Usage.shape.cost.unwrap()),
+  /** The instance id of its manager. */
+  manager: uid,
+  /** As `owner.actor`. */
+  spawnedBy: z.string(),
+  spawnedAt: count,
+  /** The workflow run that the agent belongs to. */
+  run: id.optional(),
+  team: z.string().optional(),
+  worktree: z.object({ name: id, branch: z.string(), path: z.string() }).optional(),
+  ended: AgentEnd.optional(),
+});
+export type AgentInfo = z.infer<typeof AgentInfo>;
+
+/** Registered managers that did not answer. If there are any, the listing may be incomplete. */
+const unreachable = z.array(uid);
+
+export const PsArgs = z.strictObject({
+  /** Also lists agents that ended recently. */
+  ended: z.boolean().optional(),
+  /** Lists the agents of every owner. Requires the capability `admin`. */
+  allOwners: z.boolean().optional(),
+  run: id.optional(),
+});
+export type PsArgs = z.infer<typeof PsArgs>;
+export const PsAnswer = z.object({ agents: z.array(AgentInfo), unreachable });
+export type PsAnswer = z.infer<typeof PsAnswer>;
+
+export const InspectArgs = z.strictObject({ agent: AgentRef });
+export const DespawnArgs = z.strictObject({
+  agent: AgentRef,
+  reason: line.optional(),
+  /** If the agent's manager does not answer, revokes the agent and frees its name anyway. */
+  force: z.boolean().optional(),
+});
+export type DespawnArgs = z.infer<typeof DespawnArgs>;
+
+/** The actions of `Agents.control`. `interrupt` cancels the current turn. */
+export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", "restart-fresh"]);
+export type ControlAction = z.infer<typeof ControlAction>;
+export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
+
+export const MembershipArgs = z.strictObject({ agent: AgentRef, action: z.enum(["join", "leave"]), channel });
+
+/** Reads the entries that follow the sequence `after`, or without it the last ones. */
+export const LogsArgs = z.strictObject({
+  agent: AgentRef,
+  after: count.optional(),
+  limit: count.min(1).max(10_000),
+});
+export type LogsArgs = z.infer<typeof LogsArgs>;
+/** An entry of an agent's log. `kind` is `prompt`, `text`, `tool`, `permission`, `turn`, `output` or `runner`. */
+export const LogEntry = z.object({ seq: count, at: count, kind: z.string(), text: z.string() });
+export type LogEntry = z.infer<typeof LogEntry>;
+/** `truncated` means that further entries did not fit in the reply, and `ended` that the agent will write no more. */
+export const LogsAnswer = z.object({ entries: z.array(LogEntry), truncated: z.boolean(), ended: z.boolean() });
+export type LogsAnswer = z.infer<typeof LogsAnswer>;
+
+/** The argument of `Agents.turn`. A turn is one prompt and the work that the agent does in response. */
+export const TurnArgs = z.strictObject({
+  agent: AgentRef,
+  prompt: z.string().max(131_072),
+  /** Counted from the goal's acceptance, so it includes waiting for earlier turns. */
+  timeoutMs: count.optional(),
+});
+export type TurnArgs = z.infer<typeof TurnArgs>;
+/** How the agent ended its turn. For a `handoff`, `to` names the agent that should continue. */
+export const TurnResult = z.object({
+  status: z.enum(["done", "blocked", "handoff"]),
+  to: z.string().optional(),
+  note: z.string().optional(),
+  /** What the turn used, including any retries. */
+  usage: unlisted(Usage),
+});
+export type TurnResult = z.infer<typeof TurnResult>;
+
+/** The argument of `Agents.ask`. */
+export const AskArgs = TurnArgs.extend({
+  /** The fields of the answer and their types. */
+  schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
+  /** How many times to prompt the agent if it gives no answer, including the first. Default: 1. */
+  attempts: count.min(1).max(100).optional(),
+});
+export type AskArgs = z.infer<typeof AskArgs>;
+/** The result of `Agents.ask`. `value` has the fields of the requested `schema`. */
+export const AskResult = z.object({ value: z.record(z.string(), z.unknown()), usage: unlisted(Usage) });
+export type AskResult = z.infer<typeof AskResult>;
+
+/** Kind of the error detail `{ reason }`, which says why a spawn, turn or ask failed. */
+export const AGENT_FAILURE = "ai.cotal.agent.failure";
+/**
+ * Why a `spawn`, `turn` or `ask` failed.
+ *
+ * - `down`: the agent has ended, could not start or does not exist.
+ * - `permit`: it has used up one of its `permits`.
+ * - `deadline`: it did not finish its turn within `timeoutMs`.
+ * - `no-answer`: it did not give the answer that `ask` requested.
+ * - `worktree-busy`: another agent is using the worktree.
+ * - `capacity`: every manager that has the persona is full.
+ */
+export const AgentFailure = z.enum(["down", "permit", "deadline", "no-answer", "worktree-busy", "capacity"]);
+export type AgentFailure = z.infer<typeof AgentFailure>;
+
+/** What a manager found when it checked whether it could start a persona, with its own `PATH` and environment. */
+export const LaunchCheck = z.object({
+  /** The preset that it would use. Absent if it cannot start the persona. */
+  agent: z.string().optional(),
+  /** An `error` prevents the start. A `note` says what could not be checked. */
+  findings: z.array(
+    z.object({
+      level: z.enum(["error", "warning", "note"]),
+      /** `launch`, `version`, `model` or `sign-in`. */
+      about: z.string(),
+      message: z.string(),
+      next: z.string(),
+    }),
+  ),
+});
+export type LaunchCheck = z.infer<typeof LaunchCheck>;
+
+/** A persona: the settings and instructions from which a manager starts an agent. */
+export const PersonaInfo = z.object({
+  name: id,
+  /** A file on a manager's host, or a definition sent with `persona-set`. */
+  source: z.enum(["file", "defined"]),
+  version: z.string(),
+  agent: z.string().optional(),
+  role: z.string().optional(),
+  description: z.string().optional(),
+  model: z.string().optional(),
+  warnings: z.array(z.string()),
+  /** Why the persona cannot be used. */
+  problem: z.string().optional(),
+  /** The instructions, if one persona was requested by name. */
+  instructions: z.string().optional(),
+  /** One entry for each manager that reported on the persona. Older managers do not. */
+  checks: unlisted(z.array(LaunchCheck)),
+});
+export type PersonaInfo = z.infer<typeof PersonaInfo>;
+export const PersonasArgs = z.strictObject({ name: id.optional() });
+export const PersonasAnswer = z.object({ personas: z.array(PersonaInfo), unreachable });
+export type PersonasAnswer = z.infer<typeof PersonasAnswer>;
+
+/** `text` is the content of a persona file. `null` removes the definition. */
+export const PersonaSetArgs = z.strictObject({ name: id, text: z.string().max(MAX_PERSONA_CHARACTERS).nullable() });
+export const PersonaSetAnswer = z.object({ changed: z.boolean(), warnings: z.array(z.string()) });
+export type PersonaSetAnswer = z.infer<typeof PersonaSetAnswer>;
+
+/** A manager, which is the daemon that runs agents. `capacity` is its maximum number of agents. */
+export const ManagerInfo = z.object({
+  instanceId: uid,
+  capacity: count,
+  agents: count,
+  /** How many of the agents are in each state, including those that ended in the last hour. */
+  states: z.record(z.string(), count),
+  brokenPersonas: count,
+  /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
+  commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
+  /** Present if the manager runs no agents itself. */
+  execution: z.literal("none").optional(),
+  /** Why a remote manager starts no agents now. */
+  degraded: z.string().max(2000).optional(),
+});
+export type ManagerInfo = z.infer<typeof ManagerInfo>;
+export const NoArgs = z.strictObject({});
+export const StatusAnswer = z.object({ managers: z.array(ManagerInfo), unreachable });
+export type StatusAnswer = z.infer<typeof StatusAnswer>;
+
+export const ModelsAnswer = z.object({ models: z.array(z.object({ agent: z.string(), model: z.string() })) });
+/** Input and output of `resolve-cwd`, which resolves a directory within the manager's workspace. */
+export const CwdShape = z.strictObject({ cwd: z.string().min(1).max(4096) });
+
+/** A request from one manager to another. The manager's `host-api.ts` has the schemas of each operation. */
+export const PeerArgs = z.strictObject({ operation: z.string(), args: z.unknown() });
+export const PeerAnswer = z.object({ result: z.unknown() });

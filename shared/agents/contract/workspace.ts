@@ -1,0 +1,173 @@
+/**
+ * The `manager` commands that work in a manager's workspace: they run the commands of `cotal.yaml`, and commit, land
+ * and remove the work in Git worktrees.
+ */
+import { z } from "zod";
+import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
+import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { NoArgs } from "./manager-shapes.ts";
+
+const count = z.number().int().min(0);
+const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
+const commit = z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/, "must be a full commit hash");
+
+/** Identifies a worktree. `run` is the workflow run that it belongs to, if any. */
+export const WorktreeRef = z.strictObject({ worktree: id, run: id.optional() });
+export type WorktreeRef = z.infer<typeof WorktreeRef>;
+
+/** The argument of `Agents.exec`. */
+export const ExecArgs = z.strictObject({
+  /** The name of an entry of `commands` in `cotal.yaml`. */
+  command: id,
+  /** Added to the command's own arguments. No shell interprets them. */
+  args: z.array(z.string().max(16_384)).max(256).optional(),
+  /** Written to standard input as JSON. */
+  input: z.unknown().optional(),
+  /** Default: the command's `timeout`, or 30 minutes. */
+  timeoutMs: count.min(1).optional(),
+  /** The worktree to run in, which is created if necessary. Default: the workspace itself. */
+  worktree: id.optional(),
+  /** The workflow run that the worktree belongs to. */
+  run: id.optional(),
+  /** A manager's instance id, or a remote manager's name. */
+  on: id.optional(),
+});
+export type ExecArgs = z.infer<typeof ExecArgs>;
+
+/** How a command ended. Long output keeps its end, after a first line that says how much was omitted. */
+export const ExecResult = z.object({
+  /** Whether the command exited with 0. */
+  ok: z.boolean(),
+  /** `null` if the command was stopped. */
+  exitCode: z.int().nullable(),
+  stdout: z.string(),
+  stderr: z.string(),
+  /** What stopped the command: `timeout`, `output-limit`, or the name of a signal. */
+  stopped: z.string().optional(),
+});
+export type ExecResult = z.infer<typeof ExecResult>;
+
+/** The argument of `Agents.diff`. `message` is the commit message for uncommitted work. */
+export const DiffArgs = WorktreeRef.extend({ message: z.string().min(1).max(16_384).optional() });
+export type DiffArgs = z.infer<typeof DiffArgs>;
+
+/** Identifies a change: the difference between two commits of a worktree. */
+export const ChangeRef = z.object({ ...WorktreeRef.shape, base: commit, commit });
+export type ChangeRef = z.infer<typeof ChangeRef>;
+
+/** The work in a worktree. `git diff BASE COMMIT` prints it. */
+export const Change = ChangeRef.extend({
+  /** The worktree's branch. */
+  branch: z.string(),
+  /** The changed paths, from the root of the repository. */
+  files: z.array(z.string()),
+  /** How many more paths changed than fit in `files`. */
+  moreFiles: count,
+  /** Files and directories that were created in the worktree, but that Git ignores. Absent if there are none. */
+  ignored: z.array(z.string()).optional(),
+  /** Added lines. Binary files count as none. */
+  added: count,
+  removed: count,
+  /** How many commits the branch that the worktree started from has that the change lacks. */
+  behind: count,
+});
+export type Change = z.infer<typeof Change>;
+
+/** The options of Git that print a change whole and applicable, whatever the repository's and the user's settings. */
+export const GIT_DIFF = [
+  "diff",
+  "--no-color",
+  "--no-ext-diff",
+  "--no-textconv",
+  "--no-relative",
+  "--ignore-submodules=none",
+  "--src-prefix=a/",
+  "--dst-prefix=b/",
+] as const;
+
+/** Selects the part of a change's unified diff that begins at `offset`. */
+export const PatchArgs = z.strictObject({ change: ChangeRef, offset: count.optional() });
+export type PatchArgs = z.infer<typeof PatchArgs>;
+
+/** A part of a diff. `next` is the `offset` of the following part, and absent after the last. */
+export const PatchPart = z.object({ text: z.string(), next: count.optional() });
+export type PatchPart = z.infer<typeof PatchPart>;
+
+/** The argument of `Agents.land`. */
+export const LandArgs = z.strictObject({
+  change: ChangeRef,
+  /** A command of `cotal.yaml` that must pass if the change has to be rebased. */
+  check: id.optional(),
+  /** With `pr`, pushes the change and opens a pull request instead. */
+  via: z.enum(["pr"]).optional(),
+});
+export type LandArgs = z.infer<typeof LandArgs>;
+
+/** The result of `Agents.land`. */
+export const LandResult = z.object({
+  landed: z.boolean(),
+  /** The change's last commit on the branch. It differs from the change's `commit` after a rebase. */
+  commit: commit.optional(),
+  /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
+  checked: z.boolean().optional(),
+  /** Why the change is not on the branch. */
+  reason: z
+    .enum(["conflict", "check-failed", "dirty-checkout", "no-base", "base-moved", "no-changes", "pull-request"])
+    .optional(),
+  /** Explains `reason`. After `check-failed`, it includes the end of the command's output. */
+  detail: z.string().optional(),
+  /** The paths that caused `conflict` or `dirty-checkout`. */
+  conflicts: z.array(z.string()).optional(),
+  /** The address of the pull request. */
+  url: z.string().optional(),
+});
+export type LandResult = z.infer<typeof LandResult>;
+
+/** A worktree whose branch still exists. */
+export const WorktreeInfo = z.object({
+  ...WorktreeRef.shape,
+  branch: z.string(),
+  /** The branch that it started from. */
+  target: z.string().optional(),
+  /** Absent if only the branch remains. */
+  path: z.string().optional(),
+  /** Whether an agent or a step is using it now. */
+  inUse: z.boolean(),
+  /** The instance id of its manager. */
+  manager: z.string().regex(LIFECYCLE_UID),
+  createdAt: count,
+});
+export type WorktreeInfo = z.infer<typeof WorktreeInfo>;
+/** The result of `Agents.worktrees`. It may be incomplete if a manager is `unreachable`. */
+export const WorktreesAnswer = z.object({ worktrees: z.array(WorktreeInfo), unreachable: z.array(z.string()) });
+export type WorktreesAnswer = z.infer<typeof WorktreesAnswer>;
+
+/** The result of `Agents.removeWorktree`. `commit` was the last commit of the deleted branch. */
+export const RemovedWorktree = z.object({ branch: z.string(), commit: commit.optional() });
+export type RemovedWorktree = z.infer<typeof RemovedWorktree>;
+
+/** Lets the calling run, `fork`, continue in a worktree of the original `run`. */
+export const AdoptArgs = z.strictObject({ worktree: id, run: id, fork: id });
+export type AdoptArgs = z.infer<typeof AdoptArgs>;
+
+const write = { class: "ephemeral", effect: "write" } as const;
+const action = {
+  class: "journal",
+  effect: "write",
+  admissionCeiling: { maxBytes: 200_000, maxDepth: 32, maxItems: 100_000 },
+  action: {},
+} as const;
+
+export const WORKSPACE_CLUSTER = defineCluster({
+  urn: "ai.cotal.workspace.v1",
+  revision: 1,
+  commands: [
+    { name: "exec", ...action, input: ExecArgs, output: ExecResult },
+    { name: "diff", ...action, input: DiffArgs, output: Change },
+    { name: "land", ...action, input: LandArgs, output: LandResult },
+    { name: "patch", class: "ephemeral", effect: "read", input: PatchArgs, output: PatchPart },
+    { name: "worktrees", class: "ephemeral", effect: "read", input: NoArgs, output: WorktreesAnswer },
+    { name: "worktree-remove", ...write, input: WorktreeRef, output: RemovedWorktree },
+    { name: "worktree-adopt", ...write, input: AdoptArgs, output: NoArgs },
+  ],
+});

@@ -1,0 +1,120 @@
+/** Reads and writes persona files: YAML front matter between `---` lines, followed by instructions. */
+import { parse as parsePath } from "node:path";
+import { stringify } from "yaml";
+import { z } from "zod";
+import { readTextFile } from "../../core/text-file.ts";
+import { containedIn } from "../../core/contract/channels.ts";
+import { badRequest } from "../../core/contract/errors.ts";
+import { parseFrontMatter } from "./loose-front-matter.ts";
+import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields } from "./persona.ts";
+import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
+import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
+import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
+
+export const MAX_PERSONA_BYTES = 64 * 1024;
+
+export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
+
+/** What a file states, before defaults are filled in. */
+export type PersonaDraft = PersonaFields & Pick<Persona, "name" | "instructions" | "metadata">;
+
+export const readPersonaFile = (path: string): ParsedPersona =>
+  parsePersona(readTextFile(path, MAX_PERSONA_BYTES), path);
+
+/** Throws `bad-request` with the file, line and field. The name defaults to `file` without its folder and extension. */
+export function parsePersona(text: string, file: string): ParsedPersona {
+  const { draft, yaml } = parsePersonaDraft(text, file);
+  return { persona: completePersona(draft, yaml), warnings: yaml.warnings };
+}
+
+export function parsePersonaDraft(text: string, file: string): { draft: PersonaDraft; yaml: YamlFile } {
+  if (Buffer.byteLength(text) > MAX_PERSONA_BYTES) {
+    throw badRequest(`${file} is too large: the limit is ${MAX_PERSONA_BYTES} bytes`, "shorten the instructions");
+  }
+  const lines = text.split(/\r\n?|\n/);
+  const start = lines.findIndex((line) => line.trim() !== "");
+  if (lines[start]?.trim() !== "---") {
+    throw badRequest(`${file}:1: the front matter is missing`, "begin with fields such as agent between two --- lines");
+  }
+  const end = lines.findIndex((line, index) => index > start && /^(?:---|\.\.\.)\s*$/.test(line));
+  if (end === -1) {
+    throw badRequest(`${file}:${start + 1}: the front matter is not closed`, "add a --- line before the instructions");
+  }
+  // The empty lines keep YAML's line numbers equal to the file's.
+  const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file);
+  const name = chooseName(yaml, parsePath(file).name);
+  const fields = parsePersonaFields({ ...omitEmpty(yaml.fields), name }, yaml);
+  const instructions = lines.slice(end + 1).join("\n");
+  return { draft: { ...fields, name, instructions: instructions.trim() }, yaml };
+}
+
+/** If no valid name can be derived, returns an invalid one for the validation to report. */
+function chooseName(yaml: YamlFile, fileName: string): string {
+  const stated = yaml.parse(z.string("expected a name"), yaml.fields["name"] ?? fileName, ["name"]);
+  const name = toPersonaName(stated) ?? toPersonaName(fileName) ?? stated;
+  if (name !== stated) {
+    yaml.warnings.push(yaml.describe(["name"], `read as ${name}, because a name has only letters, digits, _ and -`));
+  }
+  return name;
+}
+
+/** Validates the known fields at `path`, and collects other scalars (all strings in a `YamlFile`) as metadata. */
+export function parsePersonaFields(
+  given: Readonly<Record<string, unknown>>,
+  yaml: YamlFile,
+  path: FieldPath = [],
+): PersonaFields & Pick<Persona, "metadata"> {
+  const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
+  const metadata: [string, string][] = [];
+  for (const [key, value] of Object.entries(given)) {
+    if (FIELD_NAMES.includes(key)) continue;
+    if (typeof value === "string") metadata.push([key, value]);
+    const similar = similarName(key, FIELD_NAMES);
+    if (similar === undefined && typeof value === "string" && !IGNORED_FIELDS.has(key)) continue;
+    const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
+    warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
+  }
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
+  return { ...fields, metadata: Object.fromEntries(metadata) };
+}
+
+/** Fills in the defaults and checks that the fields agree with each other. */
+export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: FieldPath = []): Persona {
+  const { subscribe = [], allowSubscribe = subscribe, allowPublish = [], permissions = "ask" } = draft;
+  const forbidden = subscribe.find((channel) => containedIn(allowSubscribe, channel) === undefined);
+  if (forbidden !== undefined) {
+    throw yaml.error([...path, "subscribe"], `${forbidden} is not in allowSubscribe`, "add it to allowSubscribe");
+  }
+  if (draft.command === undefined && COMMAND_PRESETS.some((preset) => preset === draft.agent)) {
+    throw yaml.error([...path, "agent"], `${draft.agent} needs a command`, "add one, as in command: [node, agent.js]");
+  }
+  if (draft.stopWhenIdle !== undefined && workerEndpointsOf(draft.capabilities).length === 0) {
+    throw yaml.error(
+      [...path, "stopWhenIdle"],
+      "only a pool worker can be started on demand",
+      "add a capability such as com.example.words:worker",
+    );
+  }
+  return { ...draft, subscribe, allowSubscribe, allowPublish, permissions };
+}
+
+/** Returns file text that `parsePersona` reads back as the same persona. */
+export function formatPersona({ instructions, metadata, turnTimeout, supervise, ...fields }: Persona): string {
+  const duration = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : `${ms}ms`);
+  const frontMatter = {
+    ...metadata,
+    ...fields,
+    turnTimeout: duration(turnTimeout),
+    stopWhenIdle: duration(fields.stopWhenIdle),
+    supervise:
+      typeof supervise === "object" ? { ...supervise, restartWindow: duration(supervise.restartWindow) } : supervise,
+  };
+  const yaml = stringify(frontMatter, {
+    aliasDuplicateObjects: false,
+    sortMapEntries: true,
+    lineWidth: 0,
+    blockQuote: false,
+    doubleQuotedAsJSON: true,
+  });
+  return `---\n${yaml}---\n${instructions}\n`;
+}

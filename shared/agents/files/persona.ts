@@ -1,0 +1,131 @@
+/** The persona: the settings and instructions from which the manager starts an agent. See docs/reference/team-files.md. */
+import { z } from "zod";
+import { channelPattern } from "../../core/contract/channels.ts";
+import { toCotalError } from "../../core/contract/errors.ts";
+import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
+import { PermissionRules } from "./permission-rules.ts";
+
+export { defaultAgentName } from "../../core/contract/agent-names.ts";
+
+/** Presets that run the program given in `command`. */
+export const COMMAND_PRESETS = ["acp", "terminal", "program"] as const;
+export const PRESET_NAMES = ["gemini", "opencode", "qwen", "claude", "codex", "scripted", ...COMMAND_PRESETS] as const;
+export type PresetName = (typeof PRESET_NAMES)[number];
+
+export const MAX_TEXT_LENGTH = 4096;
+const MAX_LIST_LENGTH = 256;
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+/** Node's timers fire at once for delays over 24.8 days. */
+const MAX_DURATION_MS = 24 * 86_400_000;
+
+/** Accepts a list, a single entry, or entries separated by commas. */
+export function listOf<T>(entry: z.ZodType<T>): z.ZodType<T[]> {
+  const split = (value: unknown): unknown => (typeof value === "string" ? value.trim().split(/\s*,\s*/) : value);
+  return z.preprocess(split, z.array(entry).max(MAX_LIST_LENGTH));
+}
+
+/** A channel or pattern, with or without `#`. */
+export const ChannelField: z.ZodType<string> = z.string().transform((text, context) => {
+  try {
+    if (!/\s/.test(text)) return channelPattern(text);
+    context.addIssue("separate channels with commas, as in [general, reviews]");
+  } catch (thrown) {
+    context.addIssue(toCotalError(thrown).message);
+  }
+  return z.NEVER;
+});
+
+const DURATION_HINT = "expected a duration such as 90s, 10m or 2h, of at most 24d";
+const Duration = z
+  .string(DURATION_HINT)
+  .transform((text) => {
+    const [, count, unit = ""] = /^(\d{1,9}) ?(ms|[smhd])$/.exec(text) ?? [];
+    return Number(count ?? 0) * (UNIT_MS[unit] ?? 0);
+  })
+  .pipe(z.number().min(1, DURATION_HINT).max(MAX_DURATION_MS, DURATION_HINT));
+
+// YAML scalars arrive as text, so that `model: 4.10` or a channel named 007 is not altered.
+// `wholeNumber` and `Flag` convert that text for the fields that are numbers or booleans.
+const wholeNumber = (minimum: number): z.ZodType<number> =>
+  z.preprocess(
+    (value) => (typeof value === "string" && /^\d[\d_]*$/.test(value) ? Number(value.replaceAll("_", "")) : value),
+    z.int("expected a whole number").min(minimum),
+  );
+const Flag = z.union([z.boolean(), z.stringbool()], "expected true or false");
+
+const Name = z.string().regex(ROLE_TOKEN, "use 1 to 64 letters, digits, _ and -");
+const Text = z.string().min(1).max(MAX_TEXT_LENGTH);
+const Channels = listOf(ChannelField);
+const Arguments = z.array(z.string().max(16_384), "expected a list, as in [node, agent.js]").max(MAX_LIST_LENGTH);
+
+/** The fields of a persona's front matter, which a team file can override. */
+export const PersonaFields = z
+  .object({
+    name: Name,
+    role: Name,
+    /** Accepted, but has no effect. */
+    kind: Text,
+    description: Text,
+    tags: listOf(Text),
+    /** Channels that the agent joins. `allowSubscribe` lists those that it may read. */
+    subscribe: Channels,
+    allowSubscribe: Channels,
+    allowPublish: Channels,
+    /** Channels whose posts never wake the agent. */
+    quiet: Channels,
+    /** Channels whose posts never reach the agent. */
+    muted: Channels,
+    agent: z.enum(PRESET_NAMES, `expected one of ${PRESET_NAMES.join(", ")}`),
+    model: Text,
+    /** Passed to the agent program, like `model`. */
+    variant: Text,
+    /** Extra options of the agent program, by name. */
+    launchOptions: z.record(Text, z.union([z.string(), z.number(), z.boolean()]).transform(String)),
+    capabilities: listOf(Text),
+    /** The only owner who may spawn the agent. By default, anyone may. */
+    owner: Text,
+    command: z.preprocess(
+      (value) => (typeof value === "string" && !/\s/.test(value) ? [value] : value),
+      Arguments.min(1),
+    ),
+    /** Names of the manager's environment variables to pass on. */
+    env: listOf(z.string().regex(/^[A-Za-z_]\w{0,127}$/, "list the names of variables, without values")),
+    cwd: Text,
+    /** What happens when the agent asks to use a tool. `ask` asks a person. */
+    permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
+    /** Decide requests before `permissions` does. */
+    permissionRules: PermissionRules,
+    /** The only tools of the agent program that it may use, by the program's own names. Cotal's tools always remain. */
+    tools: z.array(z.string()),
+    /** Tools of the agent program that it may not use. */
+    disallowedTools: z.array(z.string()),
+    /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
+    acceptFrom: listOf(Text),
+    /** In milliseconds after parsing. */
+    turnTimeout: Duration,
+    /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
+    stopWhenIdle: Duration,
+    maxTurnsPerHour: wholeNumber(1),
+    maxTokensPerDay: wholeNumber(1),
+    /** `restartWindow` is in milliseconds after parsing. */
+    supervise: z.union(
+      [Flag, z.strictObject({ maxRestarts: wholeNumber(0), restartWindow: Duration }).partial()],
+      "expected true, false, or limits such as {maxRestarts: 3, restartWindow: 60s}",
+    ),
+  })
+  .partial();
+export type PersonaFields = z.infer<typeof PersonaFields>;
+export const FIELD_NAMES: readonly string[] = Object.keys(PersonaFields.shape);
+
+/** A validated persona with its defaults filled in. It is plain JSON. */
+export type Persona = PersonaFields & {
+  readonly name: string;
+  readonly subscribe: string[];
+  readonly allowSubscribe: string[];
+  readonly allowPublish: string[];
+  readonly permissions: "ask" | "allow" | "deny";
+  /** The text after the front matter. */
+  readonly instructions: string;
+  /** Front matter that Cotal does not interpret. */
+  readonly metadata: Readonly<Record<string, string>>;
+};

@@ -1,0 +1,31 @@
+/** The `commands` of a team file: the programs that workflows may run. See docs/guides/changes.md. */
+import { z } from "zod";
+import { ID_TOKEN } from "../../core/contract/grammar.ts";
+import { isObject } from "../../core/contract/json.ts";
+import { PersonaFields } from "./persona.ts";
+import { type YamlFile, omitEmpty } from "./yaml-file.ts";
+
+const { command, env, turnTimeout } = PersonaFields.shape;
+const TeamCommand = z.strictObject({
+  command: command.unwrap(),
+  /** Whether the command may run again after an interruption. */
+  repeatable: z.stringbool("expected true or false").default(false),
+  /** In milliseconds. */
+  timeout: turnTimeout,
+  env,
+});
+export type TeamCommand = z.infer<typeof TeamCommand>;
+
+const Entries = z.record(z.string(), z.unknown(), 'expected indented lines such as "test: [npm, test]"');
+
+/** Throws `bad-request` with the file, line and field. */
+export function parseCommands(yaml: YamlFile): ReadonlyMap<string, TeamCommand> {
+  const entries = Object.entries(yaml.parse(Entries, yaml.fields["commands"] ?? {}, ["commands"]));
+  return new Map(
+    entries.map(([name, entry]) => {
+      const path = ["commands", name];
+      if (!ID_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
+      return [name, yaml.parse(TeamCommand, isObject(entry) ? omitEmpty(entry) : { command: entry }, path)];
+    }),
+  );
+}

@@ -1,0 +1,86 @@
+/** Lists and answers the checkpoints that wait for a person, across all endpoints. */
+import {
+  ApprovalRequest,
+  ApprovalsAnswer,
+  type ApprovalsArgs,
+  Checkpoint,
+  type CheckpointRef,
+  type CheckpointResponse,
+} from "../contract/shapes.ts";
+import { StateCommand } from "../contract/commands.ts";
+import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { assertExactJson } from "../../core/contract/exact-json.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+
+/** A checkpoint that asks a person. `id` is a short name for its endpoint and token. */
+export type Approval = Checkpoint & { readonly id: string; readonly approval: ApprovalRequest };
+
+/** Each method takes an approval from `list`, or its id. Only the first answer counts; another is a `conflict`. */
+export type Approvals = {
+  /** The waiting approvals that this actor may answer, oldest first. */
+  readonly list: () => Promise<Approval[]>;
+  /** Throws `not-found` unless the approval is waiting and this actor may answer it. */
+  readonly get: (id: string) => Promise<Approval>;
+  /** `value` must match the approval's schema, if it has one. */
+  readonly approve: (
+    approval: CheckpointRef | string,
+    answer?: Omit<CheckpointResponse, "deny">,
+  ) => Promise<Checkpoint>;
+  readonly deny: (approval: CheckpointRef | string, answer?: Pick<CheckpointResponse, "note">) => Promise<Checkpoint>;
+};
+
+const ID_LENGTH = 12;
+
+/** The id that `cotal approve` takes. */
+export function approvalId({ endpoint, token }: CheckpointRef): string {
+  return digestHex(canonicalDigest([endpoint, token])).slice(0, ID_LENGTH);
+}
+
+/** The approvals of a session, whose actor needs the `approve` capability. */
+export function approvalsOf({ call }: { readonly call: Call }): Approvals {
+  const send = async (args: ApprovalsArgs): Promise<ApprovalsAnswer> =>
+    ApprovalsAnswer.parse((await call(EndpointName.Provisioner, StateCommand.Approvals, args)).data);
+
+  const list = async (): Promise<Approval[]> => {
+    // An approval whose deadline changes between pages appears twice.
+    const found = new Map<string, Approval>();
+    let cursor: number | undefined = 0;
+    while (cursor !== undefined) {
+      const page: ApprovalsAnswer = await send({ op: "list", cursor }).catch(explainDenial);
+      for (const item of page.checkpoints) {
+        const approval = ApprovalRequest.parse(item.approval);
+        found.set(`${item.endpoint} ${item.token}`, { id: approvalId(item), ...item, approval });
+      }
+      ({ cursor } = page);
+    }
+    return [...found.values()].toSorted((a, b) => a.createdAt - b.createdAt);
+  };
+  const get = async (id: string): Promise<Approval> => {
+    const [match, other] = (await list()).filter((approval) => approval.id === id);
+    if (other !== undefined) throw badRequest(`several approvals have the id ${id}`, "answer by endpoint and token");
+    if (match !== undefined) return match;
+    throw notExecuted(
+      ErrorCode.NotFound,
+      `no approval with the id ${JSON.stringify(id.slice(0, 64))} is waiting for you`,
+      "it may have been answered or have expired; list the waiting ones with cotal approvals",
+    );
+  };
+  const answer = async (ref: CheckpointRef | string, response: CheckpointResponse = {}): Promise<Checkpoint> => {
+    const { endpoint, token } = typeof ref === "string" ? await get(ref) : ref;
+    assertExactJson(response.value, "value");
+    return Checkpoint.parse((await send({ ...response, op: "answer", endpoint, token })).checkpoints[0]);
+  };
+  return { list, get, approve: answer, deny: (ref, response) => answer(ref, { ...response, deny: true }) };
+}
+
+/** Rewords a permission error, because the broker's message names only a subject. */
+function explainDenial(thrown: unknown): never {
+  if (toCotalError(thrown).code !== ErrorCode.PermissionDenied) throw thrown;
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    "this actor may not answer approvals",
+    "use an actor that has the approve capability, which cotal actor grant and cotal mint add with --capability approve",
+  );
+}

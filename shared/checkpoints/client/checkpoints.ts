@@ -1,0 +1,110 @@
+/**
+ * An endpoint's checkpoints and durable timers (§13.6). The provisioner stores and expires them, so they outlive this
+ * process, and any instance of the endpoint can wait for them.
+ */
+import { setMaxListeners } from "node:events";
+import pLimit from "p-limit";
+import {
+  type CallingInstance,
+  Checkpoint,
+  CheckpointAnswer,
+  type CheckpointResponse,
+  type CheckpointTerms,
+  Settlements,
+} from "../contract/shapes.ts";
+import { StateCommand } from "../contract/commands.ts";
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { assertExactJson } from "../../core/contract/exact-json.ts";
+import { dotForm } from "../../core/contract/principals.ts";
+import { type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { derivedId } from "../rows.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+import { LONG_POLL_DEADLINE_MS, retryTransient } from "../../endpoints/client/transient.ts";
+import { createWaiters } from "./waiters.ts";
+
+/** A new checkpoint. */
+export type CheckpointRequest = CheckpointTerms & {
+  /** 1 to 64 letters, digits, `_` or `-`, unique within the endpoint. A token cannot be reused. */
+  readonly token: string;
+  /** When it expires, in epoch milliseconds. */
+  readonly deadline: number;
+};
+
+/** Creates and awaits an endpoint's checkpoints: stored waits for an answer or a deadline, which survive restarts. */
+export type Checkpoints = {
+  /**
+   * A repeated call returns the existing checkpoint, with its first deadline, or throws `conflict` if the terms differ.
+   */
+  readonly create: (request: CheckpointRequest) => Promise<Checkpoint>;
+  readonly get: (token: string) => Promise<Checkpoint | undefined>;
+  /** Resolves once the checkpoint is settled, however long an outage lasts. Aborting leaves the checkpoint waiting. */
+  readonly wait: (token: string, signal?: AbortSignal) => Promise<Checkpoint>;
+  /** Creates a timer and waits for it. Its state is then `expired`, unless it was cancelled. */
+  readonly sleepUntil: (token: string, deadline: number, signal?: AbortSignal) => Promise<Checkpoint>;
+  /** Moves the deadline of a waiting checkpoint, in either direction. */
+  readonly extend: (token: string, deadline: number) => Promise<Checkpoint>;
+  /** Returns the final state, which is not `cancelled` if it was already settled. */
+  readonly cancel: (token: string) => Promise<Checkpoint>;
+  /**
+   * Answers on behalf of `by`, the caller of one of this endpoint's commands. For a custom endpoint, `by` must be the
+   * checkpoint's `holder`. A second answer is a `conflict`.
+   */
+  readonly resume: (token: string, response: CheckpointResponse & { readonly by: Caller }) => Promise<Checkpoint>;
+  /** Rejects this process's waits with `cancelled`. The checkpoints remain. */
+  readonly close: () => void;
+};
+
+/** Maximum concurrent requests. It is below the provisioner's limit per caller. */
+const CONCURRENCY = 16;
+/** How long an idempotent request is retried. */
+const RETRY_MS = 60_000;
+
+/** Derives a token from the values that identify a step, so that a restarted process finds the same checkpoint. */
+export const checkpointToken = (...parts: readonly (string | number)[]): string => derivedId(parts);
+
+export function createCheckpoints({
+  call,
+  endpoint,
+  instanceId,
+  epoch,
+}: CallingInstance & { readonly call: Call }): Checkpoints {
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  const limit = pLimit(CONCURRENCY);
+  const send = async (args: object): Promise<CheckpointAnswer> => {
+    closing.signal.throwIfAborted();
+    const request = { ...args, endpoint, instanceId, epoch };
+    const options = { deadlineMs: LONG_POLL_DEADLINE_MS };
+    return CheckpointAnswer.parse(
+      (await call(EndpointName.Provisioner, StateCommand.Checkpoint, request, options)).data,
+    );
+  };
+  const retried = async (args: object, limitMs = RETRY_MS): Promise<Checkpoint | undefined> =>
+    (await retryTransient(() => limit(send, args), closing.signal, limitMs)).checkpoint;
+  const change = async (args: object): Promise<Checkpoint> => Checkpoint.parse(await retried(args));
+  const wait = createWaiters({
+    read: (token) => retried({ op: "get", token }, Infinity),
+    poll: async (cursor) => Settlements.parse((await send({ op: "poll", cursor })).settled),
+    closing: closing.signal,
+  });
+  return {
+    create: async (request) => {
+      assertExactJson(request.approval?.details, "approval.details");
+      return change({ ...request, op: "create" });
+    },
+    get: (token) => retried({ op: "get", token }),
+    wait,
+    sleepUntil: async (token, deadline, signal) => {
+      const timer = await change({ op: "create", token, deadline });
+      return timer.state === "waiting" ? wait(token, signal) : timer;
+    },
+    extend: (token, deadline) => change({ op: "extend", token, deadline }),
+    cancel: (token) => change({ op: "cancel", token }),
+    resume: async (token, { by: { principal, uid }, ...response }) => {
+      assertExactJson(response.value, "value");
+      const by = { id: dotForm(principal), lifecycleUid: uid };
+      return Checkpoint.parse((await limit(send, { ...response, op: "resume", token, by })).checkpoint);
+    },
+    close: () => closing.abort(notExecuted(ErrorCode.Cancelled, "the endpoint is stopping")),
+  };
+}

@@ -1,0 +1,75 @@
+/**
+ * Sends a system request that any server may answer, and collects replies until `isEnough` or a timeout.
+ *
+ * The result may be partial. The caller decides whether anything is missing.
+ */
+import { randomBytes } from "node:crypto";
+import type { Msg } from "@nats-io/transport-node";
+import type { Connection } from "../connection/connect.ts";
+import { type ConnectionsPage, pageOf } from "./connection-pages.ts";
+import { sys } from "../../contract/broker-subjects.ts";
+import { generateNonce } from "../../contract/principals.ts";
+
+export type ServerReply = Pick<Msg, "json">;
+
+export type Gather = (
+  subject: string,
+  body: string,
+  isEnough: (replies: readonly ServerReply[]) => boolean,
+) => Promise<readonly ServerReply[]>;
+
+const REPLY_TIMEOUT_MS = 2000;
+
+/** Parses a reply with `read`. Returns `undefined` if it is absent or malformed. */
+export function tryParseReply<T>(reply: ServerReply | undefined, read: (reply: ServerReply) => T): T | undefined {
+  try {
+    return reply === undefined ? undefined : read(reply);
+  } catch {
+    return undefined;
+  }
+}
+
+export function createGather({ nc, inboxPrefix }: Pick<Connection, "nc" | "inboxPrefix">): Gather {
+  return (subject, body, isEnough) =>
+    new Promise((resolve) => {
+      const replies: ServerReply[] = [];
+      const reply = `${inboxPrefix}.${generateNonce(randomBytes)}`;
+      const finish = (): void => {
+        clearTimeout(timer);
+        subscription?.unsubscribe();
+        resolve(replies);
+      };
+      const timer = setTimeout(finish, REPLY_TIMEOUT_MS);
+      let subscription: ReturnType<typeof nc.subscribe> | undefined;
+      try {
+        subscription = nc.subscribe(reply, {
+          callback: (error, message) => {
+            // Permission denied or no responders: no reply will arrive.
+            if (error !== null || message.headers?.hasError === true) return finish();
+            replies.push(message);
+            if (isEnough(replies)) finish();
+          },
+        });
+        nc.publish(subject, body, { reply });
+      } catch {
+        // The connection is closed.
+        finish();
+      }
+    });
+}
+
+/** Fetches a page of an account's connections from one server. Returns `undefined` without a valid reply. */
+export async function fetchConnectionsPage(
+  gather: Gather,
+  account: string,
+  serverId: string,
+  request: string,
+): Promise<ConnectionsPage | undefined> {
+  let found: ConnectionsPage | undefined;
+  await gather(sys.accountConnections(account), request, (replies) => {
+    const page = tryParseReply(replies.at(-1), pageOf);
+    if (page?.server.id === serverId) found = page;
+    return found !== undefined;
+  });
+  return found;
+}

@@ -1,0 +1,228 @@
+/**
+ * Opens a broker connection with a reconnect policy.
+ *
+ * Invariants
+ * 1. The reply inbox prefix is set before anything is sent (§10).
+ * 2. `closed` resolves with a `CotalError`, or with `undefined` after our own `drain` or `close`. The caller owns the
+ *    connection and must watch `closed`.
+ * 3. Retries use capped, jittered backoff. Three failures are final under any policy: an unsupported broker version, an
+ *    oversized CONNECT line, and `reconnect.denials` consecutive rejected logins. With a credential provider, the
+ *    provider decides when rejections end an established connection (`credential-provider.ts`).
+ * 4. A status event is emitted only after the change that it reports has happened.
+ */
+import { type ConnectionOptions, type NatsConnection, connect } from "@nats-io/transport-node";
+import { CotalError, ErrorCode, notExecuted } from "../../contract/errors.ts";
+import { type TrackedAuthenticator, trackAuthenticator } from "./authenticator.ts";
+import type { ConnectOptions, Connection } from "./connection.ts";
+import { fromNats } from "../errors.ts";
+import {
+  DEFAULT_CONNECT_TIMEOUT_MS,
+  MIN_PROVIDER_DENIALS,
+  bearerRejectedError,
+  denialsAllowed,
+  explainConnectFailure,
+  isDenial,
+  isTerminal,
+  validateConnection,
+} from "./login-errors.ts";
+import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
+import { enablePooledWrites } from "./pooled-writes.ts";
+import { enableFastRequests } from "./requests.ts";
+import { tlsOptions } from "./tls.ts";
+import { monitorConnection } from "./monitor.ts";
+import { type ReconnectGate, type CredentialProvider, createReconnectGate } from "./credential-provider.ts";
+
+export type { Authenticator } from "./authenticator.ts";
+export type { ConnectOptions, Connection, ConnectionStatus, ReconnectPolicy } from "./connection.ts";
+
+/** Connects, retrying as `options.reconnect` allows. Throws a `CotalError` on failure. */
+export async function openConnection(options: ConnectOptions): Promise<Connection> {
+  const auth = trackAuthenticator(options.authenticator, options.name);
+  const { random, now } = options;
+  const backoff = createReconnectBackoff({
+    ...options.reconnect,
+    ...(random === undefined ? {} : { random }),
+    ...(now === undefined ? {} : { now }),
+  });
+  // Delays each reconnect until a credential is available. It is unrelated to the ledger's gates.
+  const gate = createReconnectGate(options.credentialProvider, backoff);
+  try {
+    const nc = await connectWithRetries(options, auth, backoff, gate);
+    backoff.up();
+    return monitorConnection(nc, options, auth, backoff, gate);
+  } catch (thrown) {
+    options.credentialProvider?.close();
+    throw thrown;
+  }
+}
+
+function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, gate: ReconnectGate): ConnectionOptions {
+  const { reconnect, credentialProvider } = options;
+  return {
+    servers: [...options.servers],
+    name: options.name,
+    inboxPrefix: options.inboxPrefix,
+    authenticator: auth.authenticate,
+    timeout: options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    pingInterval: options.pingMs ?? 5000,
+    maxPingOut: 2,
+    reconnect: reconnect.kind !== "single",
+    maxReconnectAttempts: reconnect.kind === "endless" ? -1 : reconnect.attempts,
+    reconnectDelayHandler: gate.waitMs,
+    ...(credentialProvider === undefined ? {} : { reconnectToServer: gate.onAttempt }),
+    // We count rejected logins ourselves, because nats.js does not reset its count after a success.
+    ignoreAuthErrorAbort: true,
+    noAsyncTraces: true,
+    ...tlsOptions(options),
+  };
+}
+
+async function connectWithRetries(
+  options: ConnectOptions,
+  auth: TrackedAuthenticator,
+  backoff: ReconnectBackoff,
+  gate: ReconnectGate,
+): Promise<NatsConnection> {
+  const { reconnect, signal, credentialProvider } = options;
+  let denials = 0;
+  for (;;) {
+    if (signal?.aborted === true) throw cancelled(options.name);
+    const before = auth.count();
+    try {
+      await credentialProvider?.ready(signal);
+      const firstPass = limitToOnePass(options, auth, gate);
+      const nc = await connect({ ...natsOptions(options, auth, gate), reconnectDelayHandler: firstPass.waitMs });
+      firstPass.end();
+      const rejection = validateConnection(nc, options, auth);
+      if (rejection === undefined) {
+        enableFastRequests(nc);
+        enablePooledWrites(nc);
+        return nc;
+      }
+      await nc.close();
+      throw rejection;
+    } catch (thrown) {
+      const sentConnect = auth.count() > before;
+      const failure = thrown instanceof PassAborted ? await probeEachServer(options, auth, gate) : thrown;
+      const error =
+        failure instanceof CotalError ? failure : await explainConnectFailure(failure, options, auth, sentConnect);
+      if (error.code === ErrorCode.Unauthenticated) denials += 1;
+      backoff.failed();
+      const isLastAttempt = reconnect.kind !== "endless" && backoff.failures() >= reconnect.attempts;
+      const cause =
+        credentialProvider === undefined
+          ? finalCredentialError(error, options, auth, denials)
+          : finalProviderError(error, options, denials);
+      if (cause !== undefined) throw cause;
+      if (isLastAttempt) throw error;
+      const wasRejected = error.code === ErrorCode.Unauthenticated || (failure instanceof Error && isDenial(failure));
+      if (sentConnect && wasRejected) credentialProvider?.refused();
+      const waitMs = Math.max(backoff.waitMs(), credentialProvider?.waitMs() ?? 0);
+      options.onStatus?.({ type: "retrying", failures: backoff.failures(), waitMs, error });
+      await pause(backoff.waitMs(), signal);
+    }
+  }
+}
+
+/**
+ * Limits the initial connect to one pass over the servers. nats.js adds failed servers back to its pool when another
+ * server advertises them, so with three or more a failing login would loop forever without a delay. To break that
+ * loop, `waitMs`, which nats.js calls as its reconnect delay handler, throws.
+ */
+function limitToOnePass({ servers, signal }: ConnectOptions, auth: TrackedAuthenticator, gate: ReconnectGate) {
+  const before = auth.count();
+  let isUp = false;
+  return {
+    waitMs: (): number => {
+      // `auth.count()` counts logins. More of them than configured servers means that advertised servers fail too.
+      if (!isUp && (signal?.aborted === true || auth.count() - before > servers.length)) throw new PassAborted();
+      return gate.waitMs();
+    },
+    end: (): void => void (isUp = true),
+  };
+}
+
+/** Aborts the nats.js connect loop. The errors of its individual attempts are not available. */
+class PassAborted extends Error {}
+
+/**
+ * Finds out why a pass failed by trying each configured server alone. A rejected login takes priority over dropped
+ * connections, because restarting servers drop logins but do not reject them.
+ */
+async function probeEachServer(
+  options: ConnectOptions,
+  auth: TrackedAuthenticator,
+  gate: ReconnectGate,
+): Promise<unknown> {
+  let lastError: unknown;
+  for (const server of options.servers) {
+    if (options.signal?.aborted === true) return cancelled(options.name);
+    try {
+      const nc = await connect({
+        ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, gate),
+        ignoreClusterUpdates: true,
+      });
+      await nc.close();
+    } catch (thrown) {
+      if (thrown instanceof Error && isDenial(thrown)) return thrown;
+      lastError = thrown;
+    }
+  }
+  return lastError;
+}
+
+/** Without a credential provider: returns the error to give up with, or `undefined` if a retry may help. */
+function finalCredentialError(
+  error: CotalError,
+  { reconnect }: ConnectOptions,
+  auth: TrackedAuthenticator,
+  denials: number,
+) {
+  const isFinal = auth.failure() !== undefined || isTerminal(error) || denials >= denialsAllowed(reconnect);
+  return isFinal ? error : undefined;
+}
+
+/** Like `finalCredentialError`, for a connection with a credential provider, which may itself have given up. */
+function finalProviderError(error: CotalError, { reconnect, credentialProvider }: ConnectOptions, denials: number) {
+  const ended = credentialProvider?.ended();
+  if (ended !== undefined) return ended;
+  if (isTerminal(error)) return error;
+  return denials >= Math.max(MIN_PROVIDER_DENIALS, denialsAllowed(reconnect)) ? bearerRejectedError(error) : undefined;
+}
+
+/** Waits for the provider's first credential, retrying as the reconnect policy allows. */
+export async function waitForCredential(
+  credentialProvider: CredentialProvider,
+  options: Pick<ConnectOptions, "reconnect" | "signal" | "onStatus" | "name">,
+): Promise<void> {
+  const { reconnect, signal, onStatus, name } = options;
+  for (let failures = 1; ; failures += 1) {
+    if (signal?.aborted === true) throw cancelled(name);
+    try {
+      return await credentialProvider.ready(signal);
+    } catch (thrown) {
+      const error = fromNats(thrown);
+      const isLast = reconnect.kind !== "endless" && failures >= reconnect.attempts;
+      if (isLast || credentialProvider.ended() !== undefined || error.code === ErrorCode.Cancelled) throw error;
+      // No delay is needed here: `ready` waits out the provider's own backoff.
+      onStatus?.({ type: "retrying", failures, waitMs: credentialProvider.waitMs(), error });
+    }
+  }
+}
+
+const cancelled = (name: string) =>
+  notExecuted(ErrorCode.Cancelled, `the wait for connection ${JSON.stringify(name)} was cancelled`);
+
+/** Resolves early, without throwing, if the signal aborts. */
+function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted === true) return resolve();
+    const done = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", done);
+      resolve();
+    };
+    const timer = setTimeout(done, ms);
+    signal?.addEventListener("abort", done);
+  });
+}

@@ -1,0 +1,28 @@
+/** Checks and compares nats-server versions. */
+import { ErrorCode, notExecuted } from "../../contract/errors.ts";
+
+export type Version = readonly [major: number, minor: number];
+
+export const MIN_BROKER_VERSION: Version = [2, 12];
+
+/** Throws `failed-precondition` if the version from the server's INFO is too old or cannot be parsed. */
+export function assertBrokerVersion(version: string, minimum: Version = MIN_BROKER_VERSION): void {
+  const match = /^v?(\d{1,4})\.(\d{1,4})(?:[.-]|$)/.exec(version);
+  const major = Number(match?.[1] ?? -1);
+  const minor = Number(match?.[2] ?? -1);
+  if (major > minimum[0] || (major === minimum[0] && minor >= minimum[1])) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `the broker is nats-server ${JSON.stringify(version.slice(0, 40))}, but ${minimum.join(".")} or newer is required`,
+    `upgrade the broker to nats-server ${minimum.join(".")} or newer`,
+  );
+}
+
+/** Returns a positive number if `a` is the newer version. Pre-release suffixes are ignored. */
+export function compareVersions(a: string, b: string): number {
+  const rank = (version: string): number => {
+    const [major = 0, minor = 0, patch = 0] = version.match(/\d+/g)?.map(Number) ?? [];
+    return major * 1e8 + minor * 1e4 + patch;
+  };
+  return rank(a) - rank(b);
+}

@@ -1,0 +1,139 @@
+/**
+ * Configuration of durable consumers (§8). Those for journal commands and pools are in `../../../actions/server/consumers.ts`.
+ *
+ * Invariants
+ * 1. All are pull consumers with explicit acks and unlimited redelivery, so no message is abandoned.
+ * 2. Client durables have `max_batch` 1, because clients pull through a service import from the store account, which
+ *    passes one reply per request. `max_expires` limits a pull to 30 s, because a pull can stay pending at the broker
+ *    after its client has disconnected.
+ * 3. A lifecycle receives only messages stored after its activation, when it became the actor's current lifecycle.
+ */
+import { badRequest } from "../../contract/errors.ts";
+import { dlvDurable, dmDurable, recordWriterDurable, roleDurable, spaceNames } from "../../contract/names.ts";
+import type { Principal } from "../../contract/principals.ts";
+import { spaceSubjects } from "../../contract/subjects.ts";
+import { statusReportFilter } from "../../../endpoints/contract/wire/status-rail.ts";
+import { timerDurables } from "../../../checkpoints/rows.ts";
+
+export type ConsumerConfig = {
+  readonly durable_name: string;
+  readonly name: string;
+  readonly filter_subject: string;
+  readonly deliver_policy: "all" | "by_start_sequence";
+  readonly opt_start_seq?: number;
+  readonly ack_policy: "explicit";
+  /** Nanoseconds, like `max_expires`. */
+  readonly ack_wait: number;
+  readonly max_deliver: number;
+  readonly max_ack_pending: number;
+  readonly max_waiting: number;
+  readonly max_batch: number;
+  readonly max_expires: number;
+  readonly replay_policy: "instant";
+};
+
+export type ConsumerSpec = { readonly stream: string; readonly name: string; readonly config: ConsumerConfig };
+
+const SECOND_NS = 1e9;
+/** Bounds the messages that a slow reader can hold. */
+const MAX_ACK_PENDING = 256;
+/** `max_waiting` for one reader: room for its outstanding pulls, plus some from a lost connection. */
+const DEFAULT_WAITING = 64;
+/** `max_waiting` for a role. Larger, because all of its holders share one durable. */
+const ROLE_WAITING = 512;
+
+type Start = Pick<ConsumerConfig, "deliver_policy" | "opt_start_seq">;
+
+const ALL: Start = { deliver_policy: "all" };
+
+/** `startSeq` is the stream's last sequence at activation, plus one (§8). */
+function startingAt(startSeq: number): Start {
+  if (!Number.isSafeInteger(startSeq) || startSeq < 1) {
+    throw badRequest("a durable's start sequence must be a positive integer", "pass the activation frontier plus one");
+  }
+  return { deliver_policy: "by_start_sequence", opt_start_seq: startSeq };
+}
+
+/** An actor's direct messages (§8). */
+export function dmConsumer(space: string, p: Principal, uid: string, startSeq: number): ConsumerSpec {
+  return durable(
+    spaceNames(space).dm,
+    dmDurable(p, uid),
+    spaceSubjects(space).instTo(p),
+    startingAt(startSeq),
+    DEFAULT_WAITING,
+  );
+}
+
+/**
+ * An actor's stored copies of posts, in the delivery (`dlv`) stream. The subject is unique to the lifecycle, so only a
+ * restore needs `startSeq`.
+ */
+export function dlvConsumer(space: string, p: Principal, uid: string, startSeq?: number): ConsumerSpec {
+  return durable(
+    spaceNames(space).dlv,
+    dlvDurable(p, uid),
+    spaceSubjects(space).dlv(p, uid),
+    startSeq === undefined ? ALL : startingAt(startSeq),
+    DEFAULT_WAITING,
+  );
+}
+
+/** A role's request queue, shared by all of its holders (§8). */
+export function roleConsumer(space: string, role: string): ConsumerSpec {
+  return durable(spaceNames(space).task, roleDurable(role), spaceSubjects(space).svcTo(role), ALL, ROLE_WAITING);
+}
+
+/** Requests to schedule a timer (`eptRequest` stream), and fired timers (`ept` stream). Their order does not matter. */
+export function timerConsumers(space: string): { readonly requests: ConsumerSpec; readonly fires: ConsumerSpec } {
+  const { eptRequest, ept } = spaceNames(space);
+  const { eptSchedule, eptFire } = spaceSubjects(space);
+  const { requests, fires } = timerDurables(space);
+  const consumer = (stream: string, name: string, filter: string): ConsumerSpec => {
+    const { config } = durable(stream, name, filter, ALL, DEFAULT_WAITING);
+    const ackWait = DAEMON_ACK_SECONDS * SECOND_NS;
+    return { stream, name, config: { ...config, ack_wait: ackWait, max_batch: DAEMON_BATCH } };
+  };
+  return { requests: consumer(eptRequest, requests, eptSchedule), fires: consumer(ept, fires, eptFire) };
+}
+
+const DAEMON_BATCH = 64;
+/** Short, so that another writer takes over soon after a crash. */
+const DAEMON_ACK_SECONDS = 5;
+
+/** Instances' status reports (`epr` stream), to be written to the registry. `max_ack_pending` 1 keeps them in order. */
+export function recordWriterConsumer(space: string): ConsumerSpec {
+  const name = recordWriterDurable(space, "svc");
+  const { stream, config } = durable(spaceNames(space).epr, name, statusReportFilter(space), ALL, DEFAULT_WAITING);
+  return {
+    stream,
+    name,
+    config: {
+      ...config,
+      ack_wait: DAEMON_ACK_SECONDS * SECOND_NS,
+      max_ack_pending: 1,
+      max_batch: DAEMON_BATCH,
+    },
+  };
+}
+
+export function durable(stream: string, name: string, filter: string, start: Start, maxWaiting: number): ConsumerSpec {
+  return {
+    stream,
+    name,
+    config: {
+      durable_name: name,
+      name,
+      filter_subject: filter,
+      ...start,
+      ack_policy: "explicit",
+      ack_wait: 60 * SECOND_NS,
+      max_deliver: -1,
+      max_ack_pending: MAX_ACK_PENDING,
+      max_waiting: maxWaiting,
+      max_batch: 1,
+      max_expires: 30 * SECOND_NS,
+      replay_policy: "instant",
+    },
+  };
+}

@@ -1,0 +1,68 @@
+/**
+ * Reads from the stream leader with `STREAM.MSG.GET`. Direct gets can be stale, so only these reads may guard a write
+ * or prove that a message is absent (§13.9).
+ */
+import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
+import { jsApi } from "../../contract/broker-subjects.ts";
+import { badRequest } from "../../contract/errors.ts";
+import { API_TIMEOUT_MS, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
+import { ApiCode } from "../errors.ts";
+import { isPruned, parseHeaders } from "./stored-headers.ts";
+
+const ABSENT = [ApiCode.NoMessageFound, ApiCode.SequenceNotFound];
+
+export type StoredEntry = {
+  readonly subject: string;
+  readonly seq: number;
+  readonly timeMs: number;
+  readonly headers: MsgHdrs | undefined;
+  readonly data: Uint8Array;
+};
+
+/** Reads the last message on a subject. A subject that has just been pruned has none. */
+export function leaderLast(nc: NatsConnection, stream: string, subject: string): Promise<StoredEntry | undefined> {
+  // A wildcard could match another subject's row.
+  if (subject.split(".").some((token) => token === "*" || token === ">" || token === "")) {
+    return Promise.reject(badRequest("a leader read requires a literal subject"));
+  }
+  return leaderRead(nc, stream, { last_by_subj: subject }).then((entry) =>
+    isPruned(entry?.headers) ? undefined : entry,
+  );
+}
+
+export function leaderGet(nc: NatsConnection, stream: string, seq: number): Promise<StoredEntry | undefined> {
+  return leaderRead(nc, stream, { seq });
+}
+
+/** The first message at or after a sequence whose subject matches the filter, from the leader. */
+export function leaderNext(
+  nc: NatsConnection,
+  stream: string,
+  filter: string,
+  fromSeq: number,
+): Promise<StoredEntry | undefined> {
+  return leaderRead(nc, stream, { seq: fromSeq, next_by_subj: filter });
+}
+
+/** Yields the messages whose subjects match the filter, with one read each. Skips those that have just been pruned. */
+export async function* leaderEntries(nc: NatsConnection, stream: string, filter: string): AsyncGenerator<StoredEntry> {
+  const after = (seq: number) => leaderNext(nc, stream, filter, seq + 1);
+  for (let entry = await after(0); entry !== undefined; entry = await after(entry.seq)) {
+    if (!isPruned(entry.headers)) yield entry;
+  }
+}
+
+/** Reads with a raw `STREAM.MSG.GET` request body. */
+export async function leaderRead(nc: NatsConnection, stream: string, body: object): Promise<StoredEntry | undefined> {
+  const response = await apiRequest(nc, jsApi.messageGet(stream), `read from ${stream}`, body, API_TIMEOUT_MS, ABSENT);
+  if (asObject(response["error"]) !== undefined) return undefined;
+  const message = objectIn(response, "message");
+  const { hdrs, data } = message;
+  return {
+    subject: String(message["subject"]),
+    seq: numberIn(message, "seq"),
+    timeMs: Date.parse(String(message["time"])),
+    headers: typeof hdrs === "string" ? parseHeaders(Buffer.from(hdrs, "base64")) : undefined,
+    data: typeof data === "string" ? Buffer.from(data, "base64") : new Uint8Array(),
+  };
+}

@@ -1,0 +1,178 @@
+/**
+ * Durable writes of single messages: create, compare-and-set and append. For atomic batches, see `batch.ts`.
+ *
+ * Invariants
+ * 1. Create and compare-and-set always send an expected sequence, so nothing is overwritten blindly.
+ * 2. Every write names its expected stream, so another stream that captures the subject rejects it. The ack must name
+ *    that stream too.
+ * 3. A rejected write stored nothing. A timeout is `unavailable` with an unknown outcome, and the caller must read
+ *    before retrying.
+ * 4. Writes are numbered from 1, so that tests can simulate a crash before or after any of them. A crashed writer
+ *    performs no further writes.
+ */
+import { type MsgHdrs, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
+import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
+import { Header } from "../../contract/headers.ts";
+import { type Json, numberIn, parseApiResponse } from "../api.ts";
+import { fromNats } from "../errors.ts";
+import { request } from "../connection/requests.ts";
+
+/** For tests: the point at which to simulate a crash. */
+export type WriteCrashPoint = {
+  /** Number of the write, from 1. */
+  readonly at: number;
+  readonly when: "before" | "after";
+  /** Kills the real process. Without it, the writer only throws. */
+  readonly kill?: () => void;
+};
+
+/** Thrown by a simulated crash. Only tests may catch it. */
+export class SimulatedCrash extends Error {
+  override readonly name = "SimulatedCrash";
+  constructor(crashPoint: WriteCrashPoint) {
+    super(`died ${crashPoint.when} write ${crashPoint.at}`);
+  }
+}
+
+export type WriteOptions = {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly timeoutMs?: number;
+};
+
+export type Writer = {
+  /** Writes to an empty subject. To replace a delete marker, use `cas` with the marker's sequence. */
+  readonly create: (stream: string, subject: string, data: Uint8Array, options?: WriteOptions) => Promise<number>;
+  /** Writes if the subject's last sequence is `expectedSeq`. Otherwise throws `conflict`. */
+  readonly cas: (
+    stream: string,
+    subject: string,
+    data: Uint8Array,
+    expectedSeq: number,
+    options?: WriteOptions,
+  ) => Promise<number>;
+  /** Appends a message. `msgId` enables deduplication within the stream's duplicate window. */
+  readonly append: (
+    stream: string,
+    subject: string,
+    data: Uint8Array,
+    options?: WriteOptions & { readonly msgId?: string },
+  ) => Promise<{ readonly seq: number; readonly duplicate: boolean }>;
+  /** Wraps any other durable change, such as creating a consumer, so that tests can crash around it (invariant 4). */
+  readonly effect: <T>(run: () => Promise<T>) => Promise<T>;
+  /** Number of writes started. */
+  readonly count: () => number;
+};
+
+export type WriterOptions = {
+  readonly nc: NatsConnection;
+  /** Tests only. */
+  readonly crashAt?: WriteCrashPoint | undefined;
+};
+
+const WRITE_TIMEOUT_MS = 5000;
+
+export function createWriter({ nc, crashAt }: WriterOptions): Writer {
+  let count = 0;
+  let hasCrashed = false;
+
+  const crash = (crashPoint: WriteCrashPoint): never => {
+    hasCrashed = true;
+    crashPoint.kill?.();
+    throw new SimulatedCrash(crashPoint);
+  };
+
+  const effect = async <T>(run: () => Promise<T>): Promise<T> => {
+    if (hasCrashed && crashAt !== undefined) crash(crashAt);
+    count += 1;
+    const dueCrash = crashAt?.at === count ? crashAt : undefined;
+    if (dueCrash?.when === "before") crash(dueCrash);
+    const result = await run();
+    if (dueCrash !== undefined) crash(dueCrash);
+    return result;
+  };
+
+  // nats.js validates each header as it is set, so creates without extra headers share one block per stream.
+  const createBlocks = new Map<string, MsgHdrs>();
+  const createHeaders = (stream: string, options?: WriteOptions): MsgHdrs => {
+    if (options?.headers !== undefined) return casHeaders(stream, 0, options);
+    const block = createBlocks.get(stream) ?? casHeaders(stream, 0);
+    createBlocks.set(stream, block);
+    return block;
+  };
+
+  return {
+    create: (stream, subject, data, options) =>
+      effect(async () => (await publish(nc, stream, subject, data, createHeaders(stream, options), options)).seq),
+    cas: (stream, subject, data, expectedSeq, options) => {
+      if (!Number.isSafeInteger(expectedSeq) || expectedSeq < 1) {
+        return Promise.reject(
+          badRequest("a compare-and-set needs the sequence that was read", "use create for a new row"),
+        );
+      }
+      return effect(
+        async () => (await publish(nc, stream, subject, data, casHeaders(stream, expectedSeq, options), options)).seq,
+      );
+    },
+    append: (stream, subject, data, options) =>
+      effect(() => {
+        const block = baseHeaders(stream, options);
+        if (options?.msgId !== undefined) block.set(Header.MsgId, options.msgId);
+        return publish(nc, stream, subject, data, block, options);
+      }),
+    effect,
+    count: () => count,
+  };
+}
+
+function baseHeaders(stream: string, options?: WriteOptions): MsgHdrs {
+  const block = headers();
+  for (const [name, value] of Object.entries(options?.headers ?? {})) block.set(name, value);
+  block.set(Header.ExpectedStream, stream);
+  return block;
+}
+
+function casHeaders(stream: string, seq: number, options?: WriteOptions): MsgHdrs {
+  const block = baseHeaders(stream, options);
+  block.set(Header.ExpectedLastSubjectSequence, String(seq));
+  return block;
+}
+
+async function publish(
+  nc: NatsConnection,
+  stream: string,
+  subject: string,
+  data: Uint8Array,
+  block: MsgHdrs,
+  options?: WriteOptions,
+): Promise<{ readonly seq: number; readonly duplicate: boolean }> {
+  const action = `write to ${stream}`;
+  let response: Uint8Array;
+  try {
+    const timeoutMs = options?.timeoutMs ?? WRITE_TIMEOUT_MS;
+    ({ data: response } = await request(nc, subject, data, { headers: block, timeoutMs }));
+  } catch (thrown) {
+    throw toPublishError(thrown, action);
+  }
+  const ack = parseApiResponse(response, action);
+  assertStream(ack, stream, action);
+  return { seq: numberIn(ack, "seq"), duplicate: ack["duplicate"] === true };
+}
+
+/** Converts a publish failure. A timeout becomes `unavailable` with an unknown outcome. */
+export function toPublishError(thrown: unknown, action: string): CotalError {
+  if (!(thrown instanceof TimeoutError)) return fromNats(thrown, action);
+  return new CotalError(ErrorCode.Unavailable, `${action}: the broker did not acknowledge it in time`, {
+    outcome: Outcome.Unknown,
+    next: "check whether it took effect before trying again",
+    cause: thrown,
+  });
+}
+
+/** Throws if the ack came from a different stream. */
+export function assertStream(ack: Json, stream: string, action: string): void {
+  if (ack["stream"] === stream) return;
+  throw new CotalError(ErrorCode.FailedPrecondition, `${action}: the acknowledgement names another stream`, {
+    outcome: Outcome.Unknown,
+    next: "run cotal doctor; another stream is capturing this subject",
+  });
+}

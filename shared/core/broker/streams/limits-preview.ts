@@ -1,0 +1,80 @@
+/**
+ * Previews how many messages a new history limit would remove (§8).
+ *
+ * Invariants
+ * 1. The stream is unchanged and the broker does the counting. Concurrent writes can affect the result.
+ * 2. The age and count limits both remove a subject's oldest messages first, so the stricter one applies.
+ * 3. Ages are checked for a limited number of subjects, largest first. If there are more, the result is a lower bound
+ *    and `whole` is false.
+ */
+import { randomBytes } from "node:crypto";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { mapConcurrent } from "../../async/map-concurrent.ts";
+import { jsApi } from "../../contract/broker-subjects.ts";
+import { generateNonce } from "../../contract/principals.ts";
+import { apiRequest, numberIn } from "../api.ts";
+import { type HistoryLimits, validateHistoryLimits } from "./limits.ts";
+import { subjectCounts } from "./subject-counts.ts";
+
+export type Removal = {
+  /** For each affected subject, how many `messages` would be removed and how many `kept`. */
+  readonly subjects: readonly { readonly subject: string; readonly messages: number; readonly kept: number }[];
+  readonly whole: boolean;
+};
+
+export type PreviewOptions = {
+  readonly filter: string;
+  /** For tests: override the number of subjects checked for age, and the broker's clock. */
+  readonly maxAgeChecks?: number;
+  readonly nowMs?: number;
+};
+
+/** Each age check costs one request. */
+const MAX_AGE_CHECKS = 2000;
+const CONCURRENCY = 32;
+
+/** Lists the affected subjects, largest loss first. Throws `bad-request` for an invalid limit. */
+export async function previewLimits(
+  nc: NatsConnection,
+  stream: string,
+  limits: HistoryLimits,
+  { filter, maxAgeChecks = MAX_AGE_CHECKS, nowMs }: PreviewOptions,
+): Promise<Removal> {
+  const { atMs } = await validateHistoryLimits(nc, stream, limits);
+  const counts = await subjectCounts(nc, stream, filter);
+  const { maxAgeSeconds, maxPerSubject } = limits;
+  const since = maxAgeSeconds === null ? undefined : (nowMs ?? atMs) - maxAgeSeconds * 1000;
+  const toCheck = since === undefined ? [] : counts.bySubject.slice(0, maxAgeChecks);
+  const recentCounts = new Map<string, number>();
+  await mapConcurrent(toCheck, CONCURRENCY, async ([subject]) => {
+    recentCounts.set(subject, await consumerCount(nc, stream, subject, since ?? 0));
+  });
+  const subjects = counts.bySubject.flatMap(([subject, stored]) => {
+    const kept = Math.min(stored, maxPerSubject ?? stored, recentCounts.get(subject) ?? stored);
+    return kept === stored ? [] : [{ subject, messages: stored - kept, kept }];
+  });
+  const whole = counts.isComplete && (since === undefined || toCheck.length === counts.bySubject.length);
+  return { subjects: subjects.toSorted((a, b) => b.messages - a.messages), whole };
+}
+
+/** Creates a short-lived consumer and reads its pending count, because the provisioner may not get messages. */
+async function consumerCount(nc: NatsConnection, stream: string, subject: string, sinceMs: number): Promise<number> {
+  const name = `count_${generateNonce(randomBytes)}`;
+  const config = {
+    name,
+    filter_subject: subject,
+    deliver_policy: "by_start_time",
+    opt_start_time: new Date(sinceMs).toISOString(),
+    ack_policy: "none",
+    mem_storage: true,
+    num_replicas: 1,
+    inactive_threshold: 1e9,
+  };
+  const apiSubject = jsApi.consumerCreateFiltered(stream, name, subject);
+  const info = await apiRequest(nc, apiSubject, `count messages in ${stream}`, {
+    stream_name: stream,
+    config,
+    action: "create",
+  });
+  return numberIn(info, "num_pending");
+}

@@ -1,0 +1,20 @@
+/** Gets a stream's per-subject message counts from the broker, without reading messages. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { jsApi } from "../../contract/broker-subjects.ts";
+import { apiRequest, numberIn, objectIn } from "../api.ts";
+
+export type SubjectCounts = {
+  /** Most messages first. */
+  readonly bySubject: readonly (readonly [subject: string, messages: number])[];
+  /** False if the list was truncated at the broker's limit of 100,000 subjects per response. */
+  readonly isComplete: boolean;
+};
+
+export async function subjectCounts(nc: NatsConnection, stream: string, filter: string): Promise<SubjectCounts> {
+  const body = { subjects_filter: filter };
+  const response = await apiRequest(nc, jsApi.streamInfo(stream), `count messages in ${stream}`, body);
+  const { subjects } = objectIn(response, "state");
+  const bySubject = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
+  const total = response["total"] === undefined ? bySubject.length : numberIn(response, "total");
+  return { bySubject, isComplete: total <= bySubject.length };
+}

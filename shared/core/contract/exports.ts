@@ -1,0 +1,52 @@
+/**
+ * Cross-account exports: from a space's store account to its front account, and from the system account to every store.
+ *
+ * Clients reach streams only through these exports: publishes, single pulls from their own consumers, and acks. Never
+ * export JetStream's INFO, CREATE, UPDATE, DELETE, PURGE or message-get subjects. The broker sends replies to any
+ * subject the requester picks, and JetStream would execute a reply that reached one of those API subjects.
+ */
+import { jsAck, jsApi, kvAll, objectChunks, objectMeta, sys } from "./broker-subjects.ts";
+import { spaceNames } from "./names.ts";
+import { spaceSubjects } from "./subjects.ts";
+
+export type StoreExport = { readonly name: string; readonly subject: string; readonly why: string };
+
+/**
+ * Server statistics, which contain no account data. Every server replies, so the auth service can list the cluster's
+ * servers when it claims the authority plane, without needing a system credential that could expire.
+ */
+export const SYSTEM_EXPORT = { name: "servers", subject: sys.ping("STATSZ") } as const;
+
+/** Returns a store's exports. Each is a private service with a single response (`Singleton`). */
+export function storeExports(space: string): StoreExport[] {
+  const subjects = spaceSubjects(space);
+  const names = spaceNames(space);
+  const storedSubjects: [string, string][] = [
+    ["chat", subjects.chatAll],
+    ["inst", subjects.instAll], // Direct messages.
+    ["svc", subjects.svcAll], // Role requests.
+    ["epj", subjects.epjAll], // Submissions.
+    ["epe", subjects.epeAll], // Endpoints' events.
+    ["epr", subjects.eprAll], // Instances' status reports.
+    ["ept", subjects.eptSchedule], // Requests to set a timer.
+    ["presence", kvAll(names.bucket.presence)],
+    // Object store uploads. A wildcard cannot match part of a bucket name, so each user's grant limits the bucket (§8).
+    ["xfer-chunks", objectChunks("*", "*")],
+    ["xfer-meta", objectMeta("*", "*")],
+  ];
+  // Direct messages, members' copies of posts, role requests, and facts about submissions.
+  const pulledStreams = [names.dm, names.dlv, names.task, names.epf];
+  return [
+    ...storedSubjects.map(([name, subject]) => ({ name, subject, why: "captured publishes" })),
+    ...pulledStreams.map((stream) => ({
+      name: `next-${stream}`,
+      subject: jsApi.next(stream, "*"),
+      why: "single pulls of a member's or endpoint's own durable",
+    })),
+    ...pulledStreams.map((stream) => ({
+      name: `ack-${stream}`,
+      subject: jsAck.stream(stream),
+      why: "acks of those pulls",
+    })),
+  ];
+}

@@ -1,0 +1,46 @@
+/**
+ * A row is one NATS permission of a profile: an operation on a subject in an account. `why` documents the reason.
+ *
+ * Credentials, the manual's profile reference and the permission tests are all generated from these rows.
+ */
+import type { Caller } from "../../endpoints/contract/wire/grammar.ts";
+
+/** The holder of a credential and its reply inbox. */
+export type HolderScope = {
+  readonly space: string;
+  readonly holder: Caller;
+  /** Nonce of the reply inbox `_INBOX_<uid>_<nonce>`. */
+  readonly inboxNonce: string;
+};
+
+/** The broker account that a row applies to. */
+export const Account = { Front: "front", Store: "store", Auth: "auth", System: "system" } as const;
+export type Account = (typeof Account)[keyof typeof Account];
+
+export type Row =
+  | {
+      readonly account: Account;
+      readonly op: "pub";
+      readonly subject: string;
+      readonly why: string;
+    }
+  | {
+      readonly account: Account;
+      readonly op: "sub";
+      readonly subject: string;
+      /** Restricts the grant to this queue group. A plain subscription is denied. */
+      readonly queue?: string;
+      readonly why: string;
+    };
+
+export const pub = (account: Account, subject: string, why: string): Row => ({ account, op: "pub", subject, why });
+
+export const sub = (account: Account, subject: string, why: string): Row => ({ account, op: "sub", subject, why });
+
+export const queueSub = (account: Account, subject: string, queue: string, why: string): Row => ({
+  account,
+  op: "sub",
+  subject,
+  queue,
+  why,
+});

@@ -1,0 +1,29 @@
+/** HTTP requests to outside services, such as identity providers, with proxy support and a size limit. */
+import { ErrorCode, notExecuted } from "./contract/errors.ts";
+
+type Fetch = (url: URL, init: RequestInit) => Promise<Response>;
+
+let proxiedFetch: Promise<Fetch> | undefined;
+
+/** Fetches and buffers a response. Throws `resource-exhausted` if its body is larger than `maxBytes`. */
+export async function fetchBounded(url: URL, init: RequestInit, maxBytes: number): Promise<Response> {
+  const useProxy = url.protocol === "https:" && (process.env["HTTPS_PROXY"] || process.env["https_proxy"]);
+  const send = useProxy ? await (proxiedFetch ??= createProxiedFetch()) : fetch;
+  const { body, status, statusText, headers } = await send(url, init);
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of (body as AsyncIterable<Uint8Array> | null) ?? []) {
+    size += chunk.length;
+    if (size > maxBytes) throw notExecuted(ErrorCode.ResourceExhausted, `the response is over ${maxBytes} bytes`);
+    chunks.push(chunk);
+  }
+  return new Response(size === 0 ? null : Buffer.concat(chunks), { status, statusText, headers: [...headers] });
+}
+
+/** Node's own `fetch` ignores `HTTPS_PROXY` and `NO_PROXY`, and Node 20 has no option to change that. */
+async function createProxiedFetch(): Promise<Fetch> {
+  const undici = await import("undici");
+  const dispatcher = new undici.EnvHttpProxyAgent();
+  // The types of the package and of Node's copy of it differ in details that are not used here.
+  return (url, init) => undici.fetch(url, { ...(init as object), dispatcher }) as unknown as Promise<Response>;
+}

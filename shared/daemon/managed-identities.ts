@@ -1,0 +1,132 @@
+/**
+ * Clients with which the manager and the workflow host ask the auth service for the identities of agents and runs.
+ * Requests are retried for a while if the service is busy or unreachable.
+ */
+import { createHash, randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import pLimit from "p-limit";
+import type { z } from "zod";
+import { pause } from "../core/async/wait.ts";
+import type { Connection } from "../core/broker/connection/connect.ts";
+import type { Call } from "../endpoints/client/caller.ts";
+import { mayRetryCall, withRetries } from "../endpoints/client/retry.ts";
+import { AuthCommand } from "../core/contract/command-names.ts";
+import { TakeoverLifecycleAnswer } from "../identity/contract/shapes.ts";
+import * as shape from "../identity/contract/managed-identities.ts";
+import { inboxPrefix } from "../core/contract/broker-subjects.ts";
+import { ErrorCode, toCotalError } from "../core/contract/errors.ts";
+import { generateNonce } from "../core/contract/principals.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import { newKey } from "../core/keys/keys.ts";
+import { isStoreFull } from "../core/broker/errors.ts";
+import {
+  IDENTITY_RETENTION_CLUSTER,
+  PruneIdentitiesAnswer,
+  type PruneIdentitiesArgs,
+  RetentionCommand,
+} from "../spaces/contract/retention.ts";
+import { isOverQuota } from "./retention.ts";
+import { addBuiltinEndpoint } from "../endpoints/client/builtin-digests.ts";
+
+const DEADLINE_MS = 30_000;
+/** The auth service's default limit per caller and command. */
+const CONCURRENCY = 16;
+const CLOCK = { now: () => performance.now(), sleep: (ms: number) => sleep(ms), jitter: Math.random };
+
+function client<Args, Answer>(call: Call, command: string, answer: z.ZodType<Answer>) {
+  const limit = pLimit(CONCURRENCY);
+  return (args: Args): Promise<Answer> =>
+    limit(() =>
+      withRetries(CLOCK, {
+        deadlineMs: DEADLINE_MS,
+        // These commands are as safe to repeat as a read.
+        shouldRetry: (error) => mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error),
+        attempt: async () => answer.parse((await call(EndpointName.Auth, command, args)).data),
+      }),
+    );
+}
+
+/** Generates an agent secret. Store it before enrolling, so that a retry after a crash finds the same lifecycle. */
+export function newAgentSecret(): { readonly secret: string; readonly secretDigest: string } {
+  const secret = randomBytes(32).toString("base64url");
+  return { secret, secretDigest: createHash("sha256").update(secret).digest("hex") };
+}
+
+export type AgentIdentities = {
+  /** Throws `conflict` if the name is in use, and `permission-denied` if its grant would exceed its spawner's. */
+  readonly enrol: (args: shape.AgentEnrolArgs) => Promise<shape.EnrolledAgent>;
+  /** Returns the agent's current lifecycle, which is a new one after a restore. Throws `not-found` if it is revoked. */
+  readonly resume: (agent: shape.AgentRef) => Promise<shape.EnrolledAgent>;
+  /** Closes the agent's connections and advances its epoch. Takes about 4 seconds. */
+  readonly takeOver: (agent: shape.AgentRef) => Promise<{ readonly epoch: number }>;
+  /** Resolves once logins are denied. The auth service finishes the retirement by itself. */
+  readonly retire: (agent: shape.AgentRef) => Promise<unknown>;
+};
+
+export function agentIdentities(call: Call): AgentIdentities {
+  return {
+    enrol: client(call, AuthCommand.AgentEnrol, shape.EnrolledAgent),
+    resume: client(call, AuthCommand.AgentResume, shape.EnrolledAgent),
+    takeOver: client(call, AuthCommand.AgentTakeover, TakeoverLifecycleAnswer),
+    retire: client(call, AuthCommand.AgentRetire, shape.Retired),
+  };
+}
+
+export type RunLogin = Awaited<ReturnType<typeof logIn>>;
+
+export type RunIdentities = {
+  readonly admit: (args: shape.RunAdmitArgs) => Promise<shape.AdmittedRun>;
+  /**
+   * With `takeoverId`, returns the login for the run's journal; without it, the login with which the run acts.
+   * Throws `permission-denied` if the run is retired or its starter may no longer run workflows.
+   */
+  readonly login: (run: Pick<shape.RunLoginArgs, "runId" | "takeoverId">) => Promise<RunLogin>;
+  /** Close the run's connections first. Resolves once logins and spawns are denied. */
+  readonly retire: (run: shape.RunRef) => Promise<unknown>;
+  /** Removes the ledger rows of a retired run, and of those of its agents that are retired. */
+  readonly prune: (args: PruneIdentitiesArgs) => Promise<PruneIdentitiesAnswer>;
+};
+
+export function runIdentities(call: Call): RunIdentities {
+  addBuiltinEndpoint(EndpointName.Auth, IDENTITY_RETENTION_CLUSTER);
+  const requestJwt = client<shape.RunLoginArgs, shape.RunLoginAnswer>(call, AuthCommand.RunLogin, shape.RunLoginAnswer);
+  // All runs share the key, so each has one ledger row per host process, however often it logs in.
+  const user = newKey("user");
+  return {
+    admit: client(call, AuthCommand.RunAdmit, shape.AdmittedRun),
+    login: (run) => logIn(user.sign, (inboxNonce) => requestJwt({ ...run, userKey: user.publicKey, inboxNonce })),
+    retire: client(call, AuthCommand.RunRetire, shape.Retired),
+    prune: client(call, RetentionCommand.PruneIdentities, PruneIdentitiesAnswer),
+  };
+}
+
+async function logIn(
+  sign: (nonce: Uint8Array) => Uint8Array,
+  requestJwt: (inboxNonce: string) => Promise<shape.RunLoginAnswer>,
+) {
+  const inboxNonce = generateNonce(randomBytes);
+  let issued = await requestJwt(inboxNonce);
+  const { owner, actor, uid } = issued;
+  const renew = async (connection: Connection, closed: AbortSignal): Promise<void> => {
+    for (;;) {
+      await pause((issued.lifeSeconds * 1000) / 4, closed);
+      if (closed.aborted) return;
+      try {
+        issued = await requestJwt(inboxNonce);
+      } catch (error) {
+        if (toCotalError(error).code === ErrorCode.PermissionDenied) return connection.close();
+      }
+    }
+  };
+  return {
+    me: { principal: { owner, actor }, uid },
+    authenticator: { jwt: () => issued.jwt, sign },
+    inboxPrefix: inboxPrefix(uid, inboxNonce),
+    /** Renews the JWT until the connection closes, and closes it if a renewal is denied. */
+    renewWhileOpen: (connection: Connection): void => {
+      const closed = new AbortController();
+      void connection.closed.then(() => closed.abort());
+      void renew(connection, closed.signal);
+    },
+  };
+}

@@ -1,0 +1,66 @@
+/**
+ * Obtains and renews the credentials of a daemon that has no signing keys. It asks for them with the "requester"
+ * credential in its key folder. `issue-credential.ts` is the other side.
+ *
+ * Invariant: every request reads the requester credential again and uses a connection of its own, so it works after a
+ * key rotation and after the daemon's other credentials have expired.
+ */
+import { randomBytes } from "node:crypto";
+import { AuthCommand } from "../core/contract/command-names.ts";
+import { DaemonCredentialAnswer, type DaemonCredentialArgs } from "../identity/contract/managed-identities.ts";
+import { inboxPrefix } from "../core/contract/broker-subjects.ts";
+import { generateNonce } from "../core/contract/principals.ts";
+import { keyFolder } from "../identity/keys/daemon-folder.ts";
+import { daemonCalls } from "./calls.ts";
+import { readRequesterKeys } from "./keys.ts";
+import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
+import type { SpaceScope } from "./scope.ts";
+import { waitFor } from "./wait.ts";
+import { limitLifetime } from "../core/keys/lifetimes.ts";
+import { CredentialLifetime } from "../profiles/matrix.ts";
+
+const DEADLINE_MS = 5_000;
+
+type CredentialRequest = Pick<DaemonCredentialArgs, "profile" | "account" | "instanceId" | "epoch" | "endpoint">;
+
+export function createRequester(scope: SpaceScope) {
+  const { space, users, lifeSeconds = limitLifetime(CredentialLifetime.Host) } = scope;
+  const readKeys = () => readRequesterKeys(keyFolder(scope.daemon, scope.keysPattern, space));
+  const { file, requester } = readKeys();
+  const me = { principal: requester.view.principal, uid: requester.view.uid };
+
+  const send = async (args: DaemonCredentialArgs) => {
+    const { jwt, sign, view } = readKeys().requester;
+    const login = { authenticator: { jwt: () => jwt, sign }, inboxPrefix: inboxPrefix(view.uid, view.inboxNonce) };
+    const connection = await scope.connectForTask("requester", login);
+    try {
+      const call = daemonCalls(connection, space, me);
+      const { endpoint } = LEDGER_WRITERS[file.mode];
+      const { data } = await call(endpoint, AuthCommand.DaemonCredential, args, { deadlineMs: DEADLINE_MS });
+      const issued = DaemonCredentialAnswer.parse(data);
+      return { ...issued, renewAt: Date.now() + (issued.lifeSeconds * 1000) / 2 };
+    } finally {
+      await connection.close();
+    }
+  };
+
+  /**
+   * Obtains a credential, waiting until the daemon that writes the ledger answers. By default the credential is renewed
+   * for as long as this daemon serves the space.
+   */
+  const credential = async (request: CredentialRequest, { renew = true } = {}) => {
+    const { publicKey: userKey, sign } = users.of(space, request.account);
+    const inboxNonce = generateNonce(randomBytes);
+    const args = { ...request, userKey, inboxNonce, ...(renew ? { lifeSeconds } : {}) };
+    let issued = await users.recordOrDiscard(space, () =>
+      waitFor(scope, ledgerWriterWait(file.mode), () => send(args)),
+    );
+    const { epoch } = issued;
+    const renewIfDue = async (): Promise<void> => {
+      if (Date.now() >= issued.renewAt) issued = await send({ ...args, epoch });
+    };
+    if (renew) scope.onRenew(renewIfDue);
+    return { epoch, authenticator: { jwt: () => issued.jwt, sign }, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
+  };
+  return { me, mode: file.mode, credential };
+}

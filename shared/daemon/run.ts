@@ -1,0 +1,54 @@
+/** The entry point of a service: a daemon that serves one or more spaces. See docs/development/adding-a-daemon.md. */
+import { ownUsers } from "../profiles/self-minted-credential.ts";
+import type { Config } from "./process/config.ts";
+import { type Context, runDaemon } from "./process/lifecycle.ts";
+import type { Fields } from "./process/log.ts";
+import { countServed } from "./process/request-metrics.ts";
+import { spacesWithKeys } from "../identity/keys/daemon-folder.ts";
+import type { DaemonName } from "../identity/keys/daemons.ts";
+import type { ServiceValues } from "./config.ts";
+import { type ScopeOptions, type SpaceScope, openScope } from "./scope.ts";
+import { EVERY_SPACE, superviseSpaces } from "./spaces.ts";
+import { violationTelemetry } from "./violations.ts";
+import { addedSpaces } from "../identity/keys/added-spaces.ts";
+
+/** `summary` is logged once the space is being served. */
+export type OpenedSpace = { readonly summary: Fields };
+
+/**
+ * Runs the process until it is stopped. `setUp` runs once, to register metrics and validate settings. The function that
+ * it returns opens one space, and is called again with backoff whenever that space fails.
+ */
+export async function runService<Values extends ServiceValues>(
+  name: DaemonName,
+  config: Config<Values>,
+  setUp: (context: Context<Values>) => (scope: SpaceScope) => Promise<OpenedSpace>,
+): Promise<void> {
+  const start = (context: Context<Values>) => {
+    const { spaces, mode, servers, keys, concurrency, perCaller, requestRate, floodResponse } = context.values;
+    const limits = { concurrency, perCaller, requestRate, floodResponse };
+    const common = { daemon: name, servers, keysPattern: keys, ...limits, users: ownUsers() };
+    const count = countServed(context.metrics);
+    const violations = violationTelemetry(context.metrics);
+    const open = setUp(context);
+    const discover = () => (spaces.includes(EVERY_SPACE) ? spacesWithKeys(keys) : addedSpaces(name, keys));
+    const { stopIntake } = superviseSpaces({
+      context,
+      spaces,
+      ...(mode === "open" ? {} : { discover }),
+      open: async (hooks) => {
+        const log = context.log.child({ space: hooks.space });
+        const onServed: ScopeOptions["onServed"] = (event) => {
+          count(hooks.space, event);
+          log.debug("Served a request", event);
+        };
+        const onViolation = violations(hooks.space, log);
+        const opened = await openScope({ ...common, ...hooks, log, onServed, onViolation }, open);
+        log.info("Serving the space", opened.summary);
+        return opened;
+      },
+    });
+    return Promise.resolve({ stopIntake, drain: () => undefined });
+  };
+  await runDaemon({ name, config, start });
+}

@@ -1,0 +1,49 @@
+/** Waits for something that another daemon provides, since all daemons start at the same time. */
+import { pause } from "../core/async/wait.ts";
+import { CotalError, ErrorCode, toCotalError } from "../core/contract/errors.ts";
+import type { SpaceHooks } from "./spaces.ts";
+
+const TIMEOUT_MS = 60_000;
+/** Shorter waits are normal at startup and are not reported. */
+const REPORT_AFTER_MS = 3_000;
+const POLL_MS = 100;
+
+export type Wait = {
+  /** Reported with `next` if the wait is long, and thrown if it times out or is aborted. */
+  readonly problem: string;
+  readonly next: string;
+  /** Selects the errors to retry. By default every error is thrown at once. */
+  readonly retryIf?: (error: CotalError) => boolean;
+};
+
+export const isUnreachable = ({ code }: CotalError): boolean =>
+  code === ErrorCode.Unavailable || code === ErrorCode.DeadlineExceeded;
+
+/** Calls `attempt` until it returns a value, for up to a minute. */
+export async function waitFor<T>(
+  { signal, waiting }: Pick<SpaceHooks, "signal" | "waiting">,
+  { problem, next, retryIf }: Wait,
+  attempt: () => Promise<T | undefined>,
+): Promise<T> {
+  const startedAt = Date.now();
+  let reported = false;
+  for (;;) {
+    let cause: CotalError | undefined;
+    try {
+      const result = await attempt();
+      if (result !== undefined) return result;
+    } catch (thrown) {
+      cause = toCotalError(thrown);
+      if (retryIf?.(cause) !== true) throw cause;
+    }
+    const elapsedMs = Date.now() - startedAt;
+    if (signal.aborted || elapsedMs > TIMEOUT_MS) {
+      throw new CotalError(cause?.code ?? ErrorCode.Unavailable, problem, { next, cause });
+    }
+    if (elapsedMs > REPORT_AFTER_MS && !reported) {
+      reported = true;
+      waiting(problem, next);
+    }
+    await pause(POLL_MS, signal);
+  }
+}

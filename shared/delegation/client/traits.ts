@@ -1,0 +1,38 @@
+/** Signs and checks governed traits: the guards and prices on commands, which the operator must sign. */
+import { TraitCommand } from "../../core/contract/command-names.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { type DeclaredTrait, TRAIT_CLUSTER, TraitStatus } from "../contract/traits.ts";
+import { type ArtifactKey, keyIdOf, signArtifact } from "./artifacts.ts";
+import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+
+/** The guards and prices of a space's commands. All methods but `check` are for the operator only. */
+export type Traits = {
+  /** Lists the governed traits in an endpoint's latest contract. */
+  readonly list: (endpoint: string) => Promise<TraitStatus[]>;
+  /** Signs the trait, so that this version of the command can run. Undoes an earlier `release`. */
+  readonly sign: (trait: DeclaredTrait, key: ArtifactKey) => Promise<void>;
+  /** Lets the endpoint register without the trait, or with another value. */
+  readonly release: (trait: DeclaredTrait, key: ArtifactKey) => Promise<void>;
+  /** Throws unless the trait has a valid signature now. */
+  readonly check: (trait: DeclaredTrait) => Promise<void>;
+};
+
+/** Returns the API for governed traits. */
+export function traitsOf({ call, me }: { readonly call: Call; readonly me: { readonly space: string } }): Traits {
+  addBuiltinEndpoint(EndpointName.Provisioner, TRAIT_CLUSTER);
+  const request = async (command: string, args: object): Promise<unknown> =>
+    (await call(EndpointName.Provisioner, command, args)).data;
+  const add = async ({ endpoint, command, traitUrn, value }: DeclaredTrait, terms: object, key: ArtifactKey) => {
+    const body = { space: me.space, endpoint, command, traitUrn, value, ...terms, keyId: keyIdOf(key.publicKey) };
+    await request(TraitCommand.Add, signArtifact(body, key));
+  };
+  return {
+    list: async (endpoint) => TraitStatus.array().parse(await request(TraitCommand.List, { endpoint })),
+    sign: (trait, key) => add(trait, { contractDigest: trait.contractDigest }, key),
+    release: (trait, key) => add(trait, { release: true }, key),
+    check: async ({ endpoint, command, contractDigest, traitUrn, value }) => {
+      await request(TraitCommand.Check, { endpoint, command, contractDigest, traitUrn, value });
+    },
+  };
+}

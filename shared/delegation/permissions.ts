@@ -1,0 +1,88 @@
+/** NATS permissions for attach sessions and capability handles (§13.6). */
+import { inboxGrant, jsApi, kvKey } from "../core/contract/broker-subjects.ts";
+import { bucketStream, spaceNames } from "../core/contract/names.ts";
+import { EndpointName, Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { recordFilter } from "../endpoints/rows/record-kinds.ts";
+import { sessionKey } from "./rows.ts";
+import type { LentCommand } from "./contract/handle-rights.ts";
+import { submitterRows } from "../actions/permissions.ts";
+import { Account, type HolderScope, type Row, pub, sub } from "../core/contract/permission-row.ts";
+
+export type SessionServerScope = HolderScope & {
+  readonly session: { readonly endpoint: string; readonly sessionId: string; readonly epoch: number };
+};
+export type HandleHolderScope = HolderScope & { readonly commands: readonly LentCommand[] };
+
+const { Front: front, Store: store } = Account;
+const SESSION_COMMANDS = ["session-signer", "session-open", "session-close"];
+const HANDLE_COMMANDS = ["handle-issue", "handle-redeem", "handle-revoke", "handle-list"];
+export const DELEGATION_COMMANDS: readonly string[] = [...SESSION_COMMANDS, ...HANDLE_COMMANDS];
+
+const inbox = (account: Account, { holder, inboxNonce }: HolderScope): Row =>
+  sub(account, inboxGrant(holder.uid, inboxNonce), "§9 own reply inbox");
+
+const callRows = ({ space, holder }: HolderScope, endpoint: string, commands: readonly string[], why: string): Row[] =>
+  commands.map((command) => pub(front, endpointSubjects(space).oneGrant(endpoint, command, holder), why));
+
+export const handleCallerRows = (scope: HolderScope): Row[] =>
+  callRows(scope, EndpointName.Auth, HANDLE_COMMANDS, "§13.6 lend and borrow rights");
+
+export const sessionOpenerRows = (scope: HolderScope): Row[] =>
+  callRows(scope, EndpointName.Auth, SESSION_COMMANDS, "§13.6 open and close sessions");
+
+export const delegationOperatorRows = (scope: HolderScope): Row[] =>
+  callRows(scope, EndpointName.Auth, ["session-close", "handle-revoke"], "§13.6 end any session or handle");
+
+export const attachRows = (scope: HolderScope): Row[] => [
+  ...callRows(scope, EndpointName.Manager, ["attach"], "§13.6 attach to an agent"),
+  ...callRows(scope, EndpointName.Auth, ["session-close"], "§13.6 close own sessions"),
+];
+
+/** For the auth service's ledger connection. */
+export function delegationRecordRows(space: string): Row[] {
+  return [
+    recordFilter("signer", "spec"),
+    recordFilter("handle", "spec"),
+    recordFilter("handle", "status"),
+    recordFilter("delegations"),
+  ].map((filter) =>
+    pub(store, kvKey(spaceNames(space).bucket.records, filter), "§13.6 handles and their signing keys"),
+  );
+}
+
+/** Allows reading and writing the rows that record attach sessions. */
+export function sessionWriterRows(scope: HolderScope): Row[] {
+  const { sessions } = spaceNames(scope.space).bucket;
+  return [
+    inbox(store, scope),
+    pub(store, jsApi.messageGet(bucketStream(sessions)), "§13.9 leader reads"),
+    pub(store, kvKey(sessions, sessionKey("*")), "§13.6 session rows"),
+  ];
+}
+
+export function sessionServerRows(scope: SessionServerScope): Row[] {
+  const ep = endpointSubjects(scope.space);
+  const { endpoint, sessionId, epoch } = scope.session;
+  return [
+    inbox(front, scope),
+    sub(front, ep.session(endpoint, sessionId, epoch, "in"), "§13.6 receive session input"),
+    pub(front, ep.session(endpoint, sessionId, epoch, "out"), "§13.6 send session output"),
+  ];
+}
+
+export function handleHolderRows(scope: HandleHolderScope): Row[] {
+  const ep = endpointSubjects(scope.space);
+  return [
+    inbox(front, scope),
+    sub(front, ep.replyGrant(scope.holder), "§13.2 reply rail"),
+    ...scope.commands.flatMap(({ endpoint, instanceId, command, target, journal }) => {
+      if (journal) return submitterRows(scope, endpoint, [command], target);
+      const route = instanceId === undefined ? { route: Route.One } : { route: Route.Inst, instanceId };
+      return pub(
+        front,
+        ep.grant({ ...route, endpoint, command, ...(target && { target }) }, scope.holder),
+        "§13.6 by handle",
+      );
+    }),
+  ];
+}

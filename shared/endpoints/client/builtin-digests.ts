@@ -1,0 +1,55 @@
+/**
+ * Schema digests of the built-in commands. Each request carries them, so that the service can reject a caller with a
+ * different schema (§13.3). They come from the local declarations, not fetched contracts, to keep CLI startup fast.
+ */
+import type { ClusterDeclaration } from "../contract/schema/declare.ts";
+import { zodClosure } from "../contract/schema/zod-schema.ts";
+import { AUTH_CLUSTER } from "../../identity/contract/commands.ts";
+import { DELIVERY_CLUSTER } from "../../messaging/contract/delivery.ts";
+import { EndpointName } from "../contract/wire/names.ts";
+import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
+import { READS_CLUSTER } from "../../spaces/contract/reads.ts";
+import type { Digests } from "./request.ts";
+import { STATE_CLUSTER } from "../../checkpoints/contract/commands.ts";
+
+const CLUSTERS = new Map<string, readonly ClusterDeclaration[]>([
+  [EndpointName.Provisioner, [PROVISIONER_CLUSTER, STATE_CLUSTER]],
+  [EndpointName.Auth, [AUTH_CLUSTER]],
+  [EndpointName.Delivery, [DELIVERY_CLUSTER, READS_CLUSTER]],
+]);
+
+/**
+ * Starts with the one command that every `cotal send` calls, because computing the first digest takes about 10 ms.
+ * A test compares all digests with the compiled contracts.
+ */
+const cache = new Map<string, Digests>([
+  [
+    `${EndpointName.Delivery} recipients`,
+    {
+      inputDigest: "sha256:f3e7d8e3f68f473ed7cd5ce06432e9854cfd86c79eebdeac971cf06bb8bbd93a",
+      outputDigest: "sha256:cf7150b3151ac26c873e7d050351a3ecbb6d4269e27cd138543ae541634aa675",
+    },
+  ],
+]);
+
+/**
+ * Makes an optional feature's commands callable. The feature's client calls this, so that other programs never load its
+ * schemas.
+ */
+export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly ClusterDeclaration[]): void {
+  CLUSTERS.set(endpoint, [...new Set([...(CLUSTERS.get(endpoint) ?? []), ...clusters])]);
+}
+
+/** Returns `undefined` if the command is not built in. */
+export function builtinDigests(endpoint: string, command: string): Digests | undefined {
+  const key = `${endpoint} ${command}`;
+  const cached = cache.get(key);
+  if (cached !== undefined) return cached;
+  const declared = CLUSTERS.get(endpoint)
+    ?.flatMap(({ commands }) => commands)
+    .find(({ name }) => name === command);
+  if (declared === undefined) return undefined;
+  const digests = { inputDigest: zodClosure(declared.input).digest, outputDigest: zodClosure(declared.output).digest };
+  cache.set(key, digests);
+  return digests;
+}

@@ -1,0 +1,55 @@
+/**
+ * Calls built-in commands on any instance of a service (§13.2, §13.3), without retries.
+ *
+ * Both sides have the contract in their source, so a request can carry its schema digests without calling `describe`.
+ * Use `endpoint-client.ts` for other endpoints.
+ */
+import { DEFAULT_DEADLINE_MS, replyError } from "../contract/wire/envelope.ts";
+import { Route } from "../contract/wire/grammar.ts";
+import { builtinDigests } from "./builtin-digests.ts";
+import { type TransportResponse, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
+import type { Digests } from "./request.ts";
+
+export type CallerOptions = TransportOptions & {
+  /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
+  readonly digests?: (endpoint: string, command: string) => Digests | undefined;
+};
+
+/** A command's reply, and the instance that sent it. */
+export type CallResult = { readonly data: unknown; readonly instanceId: string; readonly epoch: number };
+
+/** Calls a built-in command once. Throws a `CotalError` if it fails. */
+export type Call = (
+  endpoint: string,
+  command: string,
+  args: unknown,
+  options?: { readonly deadlineMs?: number; readonly traceparent?: string },
+) => Promise<CallResult>;
+
+/** A caller bound to one connection and one identity. */
+export function createCaller(options: CallerOptions): Call {
+  return callOn(createTransport(options), options.digests);
+}
+
+/** Like `createCaller`, but shares an existing request transport. */
+export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
+  return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, traceparent } = {}) => {
+    const digests = digestsOf(endpoint, command);
+    const response = await transport.ask(
+      {
+        address: { route: Route.One, endpoint, command },
+        args,
+        ...(digests === undefined ? {} : { digests }),
+        ...(traceparent === undefined ? {} : { traceparent }),
+      },
+      deadlineMs,
+    );
+    return resultOf(response);
+  };
+}
+
+/** Returns a reply's data or throws its error. */
+export function resultOf({ by, reply }: TransportResponse): CallResult {
+  if (!reply.ok) throw replyError(reply);
+  return { data: reply.data, instanceId: by.instanceId, epoch: by.epoch };
+}

@@ -1,0 +1,56 @@
+/** Reads the endpoint registry through the delivery service, for listings and to find the instances for a scatter. */
+import { ReadCommand } from "../../core/contract/command-names.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
+import { PROTOCOL_VERSION } from "../contract/schema/descriptor.ts";
+import { EndpointName } from "../contract/wire/grammar.ts";
+import { EndpointsAnswer, type ListedEndpoint } from "../../messaging/contract/reads-shapes.ts";
+import type { Call } from "./caller.ts";
+
+/** Lists registered instances sorted by endpoint and id, optionally for one endpoint only. */
+export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {
+  const entries = new Map<string, ListedEndpoint>();
+  let cursor: number | undefined;
+  for (;;) {
+    const args = cursor === undefined ? {} : { cursor };
+    const { data } = await call(EndpointName.Delivery, ReadCommand.Endpoints, args, { deadlineMs });
+    const page = EndpointsAnswer.safeParse(data);
+    if (!page.success) throw malformed("the endpoint list is malformed");
+    for (const entry of page.data.endpoints) {
+      // An entry that changes during paging appears again. The later one wins.
+      if (endpoint === undefined || entry.endpoint === endpoint) entries.set(keyOf(entry), entry);
+    }
+    const next = page.data.cursor;
+    if (next === undefined) {
+      return [...entries].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+    }
+    if (cursor !== undefined && next <= cursor) throw malformed("the endpoint list's cursor did not advance");
+    cursor = next;
+  }
+}
+
+const keyOf = ({ endpoint, instanceId }: ListedEndpoint) => `${endpoint} ${instanceId}`;
+
+const STOPPED = "stopped";
+
+/** Whether the instance has reported an epoch and has not reported stopping. */
+export function isLive(entry: ListedEndpoint): entry is ListedEndpoint & { readonly epoch: number } {
+  return entry.epoch !== undefined && entry.state !== STOPPED;
+}
+
+/** Throws if any instance uses another protocol version, because it could misinterpret the request. */
+export function assertSameProtocol(entries: readonly ListedEndpoint[]): void {
+  const incompatible = entries.find(({ protocol }) => protocol.v !== PROTOCOL_VERSION);
+  if (incompatible === undefined) return;
+  throw notExecuted(
+    ErrorCode.UnsupportedVersion,
+    `instance ${incompatible.instanceId} of ${incompatible.endpoint} uses protocol version ${incompatible.protocol.v}, but this client supports ${PROTOCOL_VERSION}`,
+    "use a client of that version",
+  );
+}
+
+function malformed(message: string): CotalError {
+  return new CotalError(ErrorCode.Internal, message, {
+    outcome: Outcome.Executed,
+    next: "check that the services and this client are the same version",
+  });
+}

@@ -1,0 +1,162 @@
+/**
+ * Fetches, verifies and caches endpoint descriptors and command contracts.
+ *
+ * Invariants
+ * 1. A descriptor is used only after its protocol version is checked, and a command only after its artifacts match
+ *    their digests.
+ * 2. Contracts are cached with the registration they came from, in a bounded cache, and dropped on a contract mismatch.
+ *    A cached descriptor that lacks a command is fetched again before reporting "not found", because permission may
+ *    have been granted since.
+ * 3. Concurrent lookups share one request.
+ * 4. Every error has the outcome "not executed", because the command itself was never sent.
+ */
+import { LRUCache } from "lru-cache";
+import { timerDelay } from "../../core/async/wait.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import { type FetchArtifact, Manifest } from "../contract/schema/closure.ts";
+import { type Descriptor, readDescriptor } from "../contract/schema/descriptor.ts";
+import { type ResolvedCommand, resolveCommand } from "../contract/schema/resolve.ts";
+import type { Incarnation } from "../contract/wire/grammar.ts";
+import { neverSent, callTimeoutError } from "./call-errors.ts";
+
+const MAX_CACHED_ENDPOINTS = 64;
+
+export type DescribedEndpoint = { readonly descriptor: Descriptor; readonly by: Incarnation };
+
+/** A verified command contract and the incarnation that described it. */
+export type VerifiedCommand = ResolvedCommand & {
+  readonly by: Incarnation;
+  readonly registrationRevision: number;
+  /** Digests of published schemas that may reject valid values, so callers must leave validation to the endpoint. */
+  readonly approximateSchemas?: readonly string[] | undefined;
+};
+
+export type ResolverOptions = {
+  /** Calls the endpoint's `describe` command. */
+  readonly describe: (endpoint: string) => Promise<{ readonly data: unknown; readonly by: Incarnation }>;
+  readonly fetch: FetchArtifact;
+  readonly maxCached?: number;
+};
+
+export type Resolver = {
+  /** Fetches the descriptor, bypassing the cache. */
+  readonly describe: (endpoint: string, deadlineMs: number) => Promise<DescribedEndpoint>;
+  readonly command: (endpoint: string, name: string, deadlineMs: number) => Promise<VerifiedCommand>;
+  /** Returns the command only if it is already cached. */
+  readonly ready: (endpoint: string, name: string) => VerifiedCommand | undefined;
+  readonly forget: (endpoint: string) => void;
+  /** The registration revision of the cached descriptor, if any. */
+  readonly cachedRevision: (endpoint: string) => number | undefined;
+};
+
+type CacheEntry = DescribedEndpoint & {
+  readonly commands: Map<string, Promise<VerifiedCommand>>;
+  /** The resolved entries of `commands`, for synchronous lookup on the hot path. */
+  readonly ready: Map<string, VerifiedCommand>;
+};
+
+export function createResolver({ describe, fetch, maxCached = MAX_CACHED_ENDPOINTS }: ResolverOptions): Resolver {
+  const cache = new LRUCache<string, CacheEntry>({ max: maxCached });
+  const running = new Map<string, Promise<CacheEntry>>();
+
+  const load = async (endpoint: string): Promise<CacheEntry> => {
+    const { data, by } = await describe(endpoint);
+    const descriptor = readDescriptor(data);
+    if (descriptor.endpoint !== endpoint) {
+      throw new CotalError(ErrorCode.ContractMismatch, `${endpoint} describes itself as ${descriptor.endpoint}`, {
+        next: "do not call it; report this to the endpoint's operator",
+      });
+    }
+    const entry: CacheEntry = { descriptor, by, commands: new Map(), ready: new Map() };
+    cache.set(endpoint, entry);
+    return entry;
+  };
+
+  const refresh = (endpoint: string): Promise<CacheEntry> => {
+    const existing = running.get(endpoint);
+    if (existing !== undefined) return existing;
+    const promise = load(endpoint).finally(() => running.delete(endpoint));
+    running.set(endpoint, promise);
+    return promise;
+  };
+
+  const commandOf = (endpoint: string, entry: CacheEntry, name: string): Promise<VerifiedCommand> => {
+    const cached = entry.commands.get(name);
+    if (cached !== undefined) return cached;
+    const { descriptor, by } = entry;
+    void prefetch(descriptor, name, fetch);
+    const promise = resolveCommand(descriptor, name, fetch).then((resolved) => ({
+      ...resolved,
+      by,
+      registrationRevision: descriptor.registrationRevision,
+      approximateSchemas: descriptor.approximateSchemas,
+    }));
+    entry.commands.set(name, promise);
+    promise.then(
+      (resolved) => void entry.ready.set(name, resolved),
+      () => {
+        // Do not cache failures. They may be transient or get fixed.
+        entry.commands.delete(name);
+        if (cache.peek(endpoint) === entry) cache.delete(endpoint);
+      },
+    );
+    return promise;
+  };
+
+  const find = async (endpoint: string, name: string): Promise<VerifiedCommand> => {
+    const existing = cache.get(endpoint);
+    const hasCommand = existing?.descriptor.commands.some((command) => command.name === name) === true;
+    const entry = existing !== undefined && hasCommand ? existing : await refresh(endpoint);
+    return commandOf(endpoint, entry, name);
+  };
+
+  return {
+    describe: (endpoint, deadlineMs) => failAsNotSent(within(refresh(endpoint), `describe ${endpoint}`, deadlineMs)),
+    ready: (endpoint, name) => cache.get(endpoint)?.ready.get(name),
+    command: (endpoint, name, deadlineMs) =>
+      failAsNotSent(within(find(endpoint, name), `the contract lookup for ${endpoint} ${name}`, deadlineMs)),
+    forget: (endpoint) => void cache.delete(endpoint),
+    cachedRevision: (endpoint) => cache.peek(endpoint)?.descriptor.registrationRevision,
+  };
+}
+
+/** Maximum number of artifacts prefetched per schema closure. */
+const MAX_PREFETCH = 32;
+
+/**
+ * Requests the artifacts that verification will need in parallel, which turns three round trips into one. It only warms
+ * the cache: verification checks the results and reports failures.
+ */
+async function prefetch({ commands, clusters }: Descriptor, name: string, fetch: FetchArtifact): Promise<void> {
+  const command = commands.find((candidate) => candidate.name === name);
+  if (command === undefined) return;
+  const cluster = clusters.find(({ urn }) => urn === command.cluster);
+  const closures = [cluster?.digest, command.inputDigest, command.outputDigest].filter(
+    (candidate) => candidate !== undefined,
+  );
+  await Promise.allSettled(
+    closures.map(async (digest) => {
+      const manifest = Manifest.parse(JSON.parse(new TextDecoder().decode(await fetch(digest))));
+      await Promise.allSettled(manifest.members.slice(0, MAX_PREFETCH).map(fetch));
+    }),
+  );
+}
+
+async function failAsNotSent<T>(pending: Promise<T>): Promise<T> {
+  try {
+    return await pending;
+  } catch (thrown) {
+    throw neverSent(toCotalError(thrown));
+  }
+}
+
+/** Times out this caller only. The lookup continues, because others may be waiting with later deadlines. */
+function within<T>(pending: Promise<T>, label: string, deadlineMs: number): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      const { code, message } = callTimeoutError(label, deadlineMs);
+      reject(notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor"));
+    }, timerDelay(deadlineMs));
+    void pending.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}

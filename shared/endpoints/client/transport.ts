@@ -1,0 +1,264 @@
+/**
+ * Request/reply transport for endpoint commands (the "rails" of §13.2). Contracts are handled above it, in `caller.ts`
+ * and `endpoint-client.ts`.
+ *
+ * Invariants
+ * 1. Each request has a new nonce and subscribes to its exact reply subject before publishing. A wildcard subscription
+ *    would be cheaper, but §13.2 forbids it. Once a request ends, its nonce is discarded and further replies are
+ *    ignored.
+ * 2. Services derive the reply subject from the request subject. The NATS reply-to is a separate subject in the
+ *    caller's inbox, where services cannot publish, so a "no responders" status there must come from the broker.
+ * 3. The responder is identified by the reply subject. A reply from an older epoch than one already seen is rejected as
+ *    stale. The error's `outcome` still says whether the command ran.
+ * 4. Requests beyond `maxPending` are rejected before they are sent.
+ * 5. Nothing is retried here.
+ */
+import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
+import { LRUCache } from "lru-cache";
+import { TransientMap } from "../../core/async/transient-map.ts";
+import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import { type RandomBytes, generateNonce } from "../../core/contract/principals.ts";
+import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
+import type { EndpointReply } from "../contract/wire/envelope.ts";
+import type { Caller, Incarnation } from "../contract/wire/grammar.ts";
+import { outcomeOf } from "../contract/wire/outcome.ts";
+import { tailOf } from "../contract/wire/rails.ts";
+import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
+import type { DenialWatch } from "../../core/broker/connection/denials.ts";
+import { createDeadlines } from "../../core/broker/connection/deadlines.ts";
+import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
+import { createUnsubscribeBatcher } from "./unsubscribe-batcher.ts";
+import {
+  closedAfterSend,
+  closedBeforeSend,
+  deniedCall,
+  deniedReply,
+  commandLabel,
+  noRespondersError,
+  callTimeoutError,
+  tooManyPending,
+} from "./call-errors.ts";
+import { waitForDenials } from "./flush.ts";
+import { type TransportRequest, checkDeadline, encodeRequest } from "./request.ts";
+import { statusOf } from "../../messaging/client/read-wire.ts";
+
+export type TransportOptions = {
+  readonly nc: NatsConnection;
+  readonly space: string;
+  readonly caller: Caller;
+  /** The caller's display name, sent in each request's `from` field. */
+  readonly name: string;
+  readonly inboxPrefix: string;
+  readonly denials: DenialWatch;
+  readonly random: RandomBytes;
+  /** Maximum number of requests awaiting a reply. */
+  readonly maxPending?: number;
+};
+
+const MAX_PENDING = 1024;
+/** Number of instances whose latest epoch is remembered. */
+const MAX_EPOCHS = 1024;
+
+export type TransportResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
+
+export type GatherHandlers = {
+  /** Receives each reply, not yet validated. */
+  readonly onReply: (subject: string, bytes: Uint8Array) => void;
+  /** Called if the request is denied, there are no responders, or the connection closes. */
+  readonly onEnd: (error: CotalError) => void;
+};
+
+export type RequestTransport = {
+  readonly space: string;
+  /** Sends a request and waits for one reply. */
+  readonly ask: (request: TransportRequest, deadlineMs: number) => Promise<TransportResponse>;
+  /** Publishes without expecting a reply. Flushes, so that a broker rejection is reported. */
+  readonly cast: (request: TransportRequest, deadlineMs: number, onNoResponders?: () => void) => Promise<void>;
+  /** Publishes and passes on every reply until `stop` is called. Validate replies with `readAnswer` and `awaited`. */
+  readonly gather: (
+    request: TransportRequest,
+    deadlineMs: number,
+    handlers: GatherHandlers,
+  ) => { readonly stop: () => void; readonly awaited: AwaitedCall };
+  readonly pending: () => number;
+};
+
+type RequestHandlers = {
+  readonly onNoResponders: () => void;
+  readonly onEnd: (error: CotalError) => void;
+};
+type PendingRequest = { readonly handlers: RequestHandlers; readonly subjects: CallSubjects; readonly label: string };
+
+export function createTransport(options: TransportOptions): RequestTransport {
+  const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
+  enablePooledWrites(nc);
+  const subjectsOf = createCallSubjects(space, caller);
+  const unsubscribes = createUnsubscribeBatcher();
+  const deadlines = createDeadlines();
+  const epochs = new LRUCache<string, number>({ max: MAX_EPOCHS });
+  /** Saves the lookup in `epochs` while one instance keeps answering. */
+  let lastAccepted: (Incarnation & { readonly endpoint: string }) | undefined;
+  /** Pending requests by nonce. */
+  const pending = new TransientMap<string, PendingRequest>();
+  // Unique per transport, because the broker sends "no responders" to only one matching subscription of a connection.
+  const noRespondersPrefix = `${options.inboxPrefix}.nr.${generateNonce(options.random).slice(0, 8)}.`;
+  // Request ids must be unique but not secret, so a random prefix and a counter are enough.
+  const idPrefix = generateNonce(options.random);
+  let sentCount = 0;
+  let noRespondersSubscription: Subscription | undefined;
+  /** On first use, starts watching for "no responders" and denials. Their subjects end in the request's nonce. */
+  const listen = (): void => {
+    if (noRespondersSubscription !== undefined) return;
+    noRespondersSubscription = nc.subscribe(`${noRespondersPrefix}*`, {
+      callback: (error, message) => {
+        if (error !== null || statusOf(message) !== 503) return;
+        pending.get(message.subject.slice(noRespondersPrefix.length))?.handlers.onNoResponders();
+      },
+    });
+    // A denial is a permission violation reported by the broker. Returning true marks it as handled.
+    denials.claim(({ operation, subject }) => {
+      const denied = pending.get(subject.slice(subject.lastIndexOf(".") + 1));
+      if (denied === undefined) return false;
+      const { label, handlers, subjects } = denied;
+      if (operation === "publish" && subject === subjects.request) handlers.onEnd(deniedCall(label, subject));
+      else if (operation === "subscription" && subject === subjects.reply) handlers.onEnd(deniedReply(label, subject));
+      else return false;
+      return true;
+    });
+    void nc.closed().then(() => {
+      for (const { handlers, label } of pending.values()) handlers.onEnd(closedAfterSend(label));
+    });
+  };
+
+  /** Subscribes to the reply subject, then publishes. The caller must call `close` on the result. */
+  const send = (
+    request: TransportRequest,
+    replyExpected: boolean,
+    deadlineMs: number | undefined,
+    handlers: RequestHandlers,
+    onReply?: (message: Msg) => void,
+  ) => {
+    const { address } = request;
+    const label = commandLabel(address.endpoint, address.command);
+    if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(label);
+    if (pending.size >= maxPending) throw tooManyPending(label, maxPending);
+    const nonce = generateNonce(options.random);
+    const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
+    const subjects = subjectsOf(address, nonce);
+    const payload = encodeRequest(options, request, { id, replyExpected, deadlineMs }, label);
+    listen();
+    pending.set(nonce, { handlers, subjects, label });
+    let reply: Subscription | undefined;
+    const close = (): void => {
+      if (pending.delete(nonce) && reply !== undefined) unsubscribes.add(reply);
+    };
+    try {
+      if (onReply !== undefined) {
+        reply = nc.subscribe(subjects.reply, {
+          callback: (error, message) => {
+            if (error === null && pending.has(nonce)) onReply(message);
+          },
+        });
+      }
+      nc.publish(subjects.request, payload, { reply: `${noRespondersPrefix}${nonce}` });
+      unsubscribes.flush();
+    } catch (cause) {
+      close();
+      throw closedBeforeSend(label, cause);
+    }
+    const awaited: AwaitedCall = {
+      space,
+      endpoint: address.endpoint,
+      id,
+      ...tailOf(caller, nonce),
+      ...(request.bind === undefined ? {} : { bind: request.bind }),
+    };
+    return { close, awaited, label };
+  };
+
+  /** Rejects a reply from an older epoch than the latest seen for its instance. */
+  const requireCurrentEpoch = (endpoint: string, response: TransportResponse): TransportResponse => {
+    const { instanceId, epoch } = response.by;
+    if (lastAccepted?.instanceId === instanceId && lastAccepted.epoch === epoch && lastAccepted.endpoint === endpoint)
+      return response;
+    const key = `${endpoint} ${instanceId}`;
+    if (epoch >= (epochs.get(key) ?? -1)) {
+      epochs.set(key, epoch);
+      lastAccepted = { endpoint, instanceId, epoch };
+      return response;
+    }
+    throw new CotalError(ErrorCode.Expired, "the reply came from a service process that has been replaced", {
+      outcome: outcomeOf({ seen: "reply", reply: response.reply }),
+      next: "if the command did not run, retry to reach the new process",
+    });
+  };
+
+  return {
+    space,
+    pending: () => pending.size,
+    ask: async (request, deadlineMs) => {
+      checkDeadline(deadlineMs);
+      return new Promise((resolve, reject) => {
+        const settle = (end: () => void): void => {
+          cancelDeadline();
+          sent?.close();
+          end();
+        };
+        const fail = (error: unknown): void => settle(() => reject(error));
+        const handlers: RequestHandlers = {
+          onEnd: fail,
+          onNoResponders: () => fail(noRespondersError(request.address.endpoint, sent?.label ?? "")),
+        };
+        const onReply = (message: Msg): void => {
+          if (sent === undefined) return;
+          const { awaited } = sent;
+          settle(() => {
+            const answer = readAnswer(awaited, message.subject, message.data);
+            if (!answer.ok) return reject(answer.error);
+            try {
+              resolve(requireCurrentEpoch(awaited.endpoint, answer));
+            } catch (thrown) {
+              reject(thrown);
+            }
+          });
+        };
+        let sent: ReturnType<typeof send> | undefined;
+        try {
+          sent = send(request, true, deadlineMs, handlers, onReply);
+        } catch (thrown) {
+          return reject(thrown);
+        }
+        const { label } = sent;
+        const cancelDeadline = deadlines.add(deadlineMs, () => fail(callTimeoutError(label, deadlineMs)));
+      });
+    },
+    cast: async (request, deadlineMs, onNoResponders) => {
+      checkDeadline(deadlineMs);
+      let failure: CotalError | undefined;
+      const sent = send(request, false, undefined, {
+        onEnd: (error) => void (failure ??= error),
+        onNoResponders: () => onNoResponders?.(),
+      });
+      try {
+        await waitForDenials(nc, deadlineMs, sent.label);
+      } finally {
+        sent.close();
+      }
+      if (failure !== undefined) throw failure;
+    },
+    gather: (request, deadlineMs, handlers) => {
+      checkDeadline(deadlineMs);
+      const sent = send(
+        request,
+        true,
+        deadlineMs,
+        {
+          onEnd: handlers.onEnd,
+          onNoResponders: () => handlers.onEnd(noRespondersError(request.address.endpoint, sent.label)),
+        },
+        (message) => handlers.onReply(message.subject, message.data),
+      );
+      return { stop: sent.close, awaited: sent.awaited };
+    },
+  };
+}

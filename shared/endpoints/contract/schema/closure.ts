@@ -1,0 +1,130 @@
+/**
+ * Builds, fetches and verifies closures. A closure is one JSON document (the root artifact) plus every artifact that it
+ * reaches through `$ref: "sha256:…"`. The digest of its manifest, `{ v: 1, root, members }`, identifies the whole set.
+ *
+ * Only schemas have such references. The closure of a cluster or command document is just that document, and each
+ * schema that it names is a separate closure, which a registration may omit (§13.1).
+ *
+ * Invariants
+ * 1. `members` lists exactly the reachable artifacts, including the root, sorted and unique. Input order therefore
+ *    never affects the digest.
+ * 2. Only this file creates closures, and they are always complete and within the limits.
+ * 3. Fetched closures are verified against their digests and then validated like local ones.
+ */
+import { z } from "zod";
+import { DIGEST } from "../../../core/contract/grammar.ts";
+import { type Artifact, artifactOf, artifactMismatch, readArtifact } from "./artifact.ts";
+import { SchemaLimit, contractInvalid } from "./limits.ts";
+import { checkRefChains } from "./ref-chains.ts";
+import { type SchemaFacts, inspectSchema } from "./schema-profile.ts";
+
+export type Closure = {
+  /** The digest of the manifest. */
+  readonly digest: string;
+  readonly manifest: Artifact;
+  readonly root: Artifact;
+  /** Keyed and sorted by digest. */
+  readonly members: ReadonlyMap<string, Artifact>;
+};
+
+/** A closure of validated schemas. `facts` has each member's references and patterns, by digest. */
+export type SchemaClosure = Closure & { readonly facts: ReadonlyMap<string, SchemaFacts> };
+
+export const Manifest = z.strictObject({
+  v: z.literal(1),
+  root: z.string().regex(DIGEST),
+  members: z.array(z.string().regex(DIGEST)).min(1),
+});
+
+/** Builds a schema's closure, resolving referenced artifacts from `others`. */
+export function schemaClosure(schema: unknown, others: readonly unknown[] = []): SchemaClosure {
+  const pool = new Map(others.map(artifactOf).map((artifact) => [artifact.digest, artifact]));
+  return buildSchemaClosure(artifactOf(schema), (digest) => pool.get(digest));
+}
+
+/** The closure of a document that refers to no artifact. */
+export function documentClosure(document: unknown): Closure {
+  const root = artifactOf(document);
+  return buildClosure(root, [root]);
+}
+
+/** Fetches an artifact's bytes, or `undefined` if it does not exist. */
+export type FetchArtifact = (digest: string) => Promise<Uint8Array | undefined>;
+
+export async function fetchSchemaClosure(digest: string, fetch: FetchArtifact): Promise<SchemaClosure> {
+  const { root, members } = await fetchMembers(digest, fetch);
+  return verifyManifest(
+    digest,
+    buildSchemaClosure(root, (member) => members.get(member)),
+  );
+}
+
+export async function fetchDocumentClosure(digest: string, fetch: FetchArtifact): Promise<Closure> {
+  const { root } = await fetchMembers(digest, fetch);
+  return verifyManifest(digest, buildClosure(root, [root]));
+}
+
+async function fetchMembers(digest: string, fetch: FetchArtifact) {
+  const manifest = Manifest.safeParse((await fetchArtifact(digest, fetch)).value);
+  if (!manifest.success) throw contractInvalid(`the artifact ${digest} is not a closure manifest`);
+  const members = new Map<string, Artifact>();
+  let bytes = 0;
+  for (const member of manifest.data.members) {
+    const artifact = await fetchArtifact(member, fetch);
+    members.set(member, artifact);
+    bytes += artifact.bytes;
+    checkSize(bytes);
+  }
+  const root = members.get(manifest.data.root);
+  if (root === undefined) throw contractInvalid(`the root of the closure ${digest} is not among its members`);
+  return { root, members };
+}
+
+async function fetchArtifact(digest: string, fetch: FetchArtifact): Promise<Artifact> {
+  const bytes = await fetch(digest);
+  if (bytes === undefined) throw artifactMismatch(digest, "missing");
+  return readArtifact(digest, bytes);
+}
+
+/** Checks that the manifest rebuilt from the members matches the fetched one. */
+function verifyManifest<T extends Closure>(digest: string, closure: T): T {
+  if (closure.digest === digest) return closure;
+  throw contractInvalid(`the manifest ${digest} does not list exactly the artifacts reachable from its root, in order`);
+}
+
+function buildSchemaClosure(root: Artifact, find: (digest: string) => Artifact | undefined): SchemaClosure {
+  const reachable = new Map([[root.digest, root]]);
+  const facts = new Map<string, SchemaFacts>();
+  let bytes = 0;
+  // Map iteration also visits entries added during the loop.
+  for (const [digest, artifact] of reachable) {
+    bytes += artifact.bytes;
+    checkSize(bytes);
+    const found = inspectSchema(artifact.value);
+    facts.set(digest, found);
+    for (const ref of found.artifacts) {
+      const member = find(ref);
+      if (member === undefined) throw contractInvalid(`the closure is incomplete: the artifact ${ref} is missing`);
+      reachable.set(ref, member);
+    }
+  }
+  checkRefChains(facts);
+  return { ...buildClosure(root, [...reachable.values()]), facts };
+}
+
+function buildClosure(root: Artifact, artifacts: readonly Artifact[]): Closure {
+  const members = new Map(artifacts.map((artifact) => [artifact.digest, artifact] as const).toSorted(byDigest));
+  const manifest = artifactOf({ v: 1, root: root.digest, members: [...members.keys()] });
+  return { digest: manifest.digest, manifest, root, members };
+}
+
+const byDigest = ([a]: readonly [string, Artifact], [b]: readonly [string, Artifact]) => (a < b ? -1 : a > b ? 1 : 0);
+
+function checkSize(bytes: number): void {
+  if (bytes > SchemaLimit.closureBytes) {
+    throw contractInvalid(
+      `a closure of ${bytes} bytes or more is over the limit of ${SchemaLimit.closureBytes}`,
+      "give the command a smaller schema",
+    );
+  }
+}

@@ -1,0 +1,46 @@
+/** Prepares a schema for Ajv: adds a validation cost to every subschema and removes annotations. */
+import { type Json } from "../../../core/contract/canonical.ts";
+import { isMap, keyword, schemasUnder } from "./keywords.ts";
+import { REPLACED_KEYWORDS } from "./plain-keywords.ts";
+
+/** The custom keyword that counts a subschema's cost against the CPU budget. Contracts themselves cannot use it. */
+export const COST_KEYWORD = "cotal-spend";
+
+/** Returns a copy, because artifact documents are shared. */
+export function meteredSchema(schema: Json): Json {
+  if (!isMap(schema)) return schema;
+  const metered: { [key: string]: Json } = { [COST_KEYWORD]: weightOf(schema) };
+  for (const [name, keywordValue] of Object.entries(schema)) {
+    const definition = keyword(name);
+    if (definition === undefined || definition.annotation) continue;
+    metered[name] = definition.holds === "value" ? keywordValue : meteredSubschemas(definition.holds, keywordValue);
+  }
+  return metered;
+}
+
+function meteredSubschemas(holds: "schema" | "list" | "map", keywordValue: Json): Json {
+  if (holds === "schema") return meteredSchema(keywordValue);
+  if (Array.isArray(keywordValue)) return keywordValue.map(meteredSchema);
+  return isMap(keywordValue)
+    ? Object.fromEntries(Object.entries(keywordValue).map(([name, subschema]) => [name, meteredSchema(subschema)]))
+    : keywordValue;
+}
+
+/** Keywords whose implementations count their own cost. */
+const SELF_METERED: ReadonlySet<string> = new Set(REPLACED_KEYWORDS.map(({ keyword: name }) => name));
+
+/** The cost of applying a schema once: one unit, plus one per direct subschema and keyword value. */
+function weightOf(schema: { readonly [key: string]: Json }): number {
+  let weight = 1;
+  for (const [name, keywordValue] of Object.entries(schema)) {
+    const definition = keyword(name);
+    if (definition === undefined || definition.annotation || name === "$defs" || SELF_METERED.has(name)) continue;
+    weight += definition.holds === "value" ? countOf(keywordValue) : schemasUnder(definition, keywordValue).length;
+  }
+  return weight;
+}
+
+function countOf(value: Json): number {
+  if (typeof value !== "object" || value === null) return 1;
+  return Object.values(value).reduce((sum: number, member) => sum + countOf(member), 1);
+}

@@ -1,0 +1,215 @@
+/**
+ * Validates one request, runs its handler and builds the reply (§13.3).
+ *
+ * Invariants
+ * 1. Checks run in this order: the envelope's version and shape, those in `checkRequest`, the concurrency limit, a
+ *    presented handle, whether the target is current, the arguments, then the endpoint's `guard` hook. The handler runs
+ *    only if all pass.
+ * 2. An error's outcome is `not-executed` before the handler and `executed` after it. An error from the handler keeps
+ *    the outcome that the handler gave it.
+ * 3. Input and output are each validated once, with the Zod schema behind the published JSON Schema.
+ * 4. A result that violates the contract is replaced by an `internal` error with outcome `executed`.
+ */
+import { CotalError, ErrorCode, Outcome, badRequest, toCotalError, withOutcome } from "../../core/contract/errors.ts";
+import { dotForm } from "../../core/contract/principals.ts";
+import { type TrustedView, describeFor } from "../contract/schema/descriptor.ts";
+import { type CheckedRequest, checkRequest } from "../contract/wire/check-request.ts";
+import {
+  type BodyTarget,
+  DEFAULT_DEADLINE_MS,
+  ENVELOPE_VERSION,
+  type EndpointReply,
+  errorReply,
+} from "../contract/wire/envelope.ts";
+import { BUSY_DETAIL } from "../contract/wire/error-codes.ts";
+import { type Caller, DESCRIBE, type EndpointRequestSubject, type Incarnation } from "../contract/wire/grammar.ts";
+import { DispatchStage, responderOutcome } from "../contract/wire/outcome.ts";
+import { readRequest } from "../contract/wire/read-envelope.ts";
+import type { Contract } from "../contract/schema/contract.ts";
+import type { CallerErrorOf } from "./exceptions.ts";
+import type { CallContext, Guard } from "./handlers.ts";
+import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
+import { withTimeout } from "../../core/async/wait.ts";
+import { presentsHandle } from "../../delegation/contract/handles.ts";
+import { artifactRefused } from "../../delegation/contract/refusals.ts";
+import { parseArgs, parseResult } from "./payloads.ts";
+
+/** An endpoint instance and the commands it serves. */
+export type Responder = {
+  readonly endpoint: string;
+  readonly self: Incarnation;
+  readonly contract: Contract;
+  readonly commands: ReadonlyMap<string, ServedCommand>;
+  /** KV revision of this instance's service record; `undefined` until it is registered. */
+  readonly registrationRevision: () => number | undefined;
+  /** Whether `describe` shows every command to every caller, without consulting `view`. */
+  readonly publicDescriptor: boolean;
+  /** Looks up which commands a caller may use; `undefined` if the lookup fails. */
+  readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
+  /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
+  readonly checkTarget: (target: BodyTarget, caller: Caller) => Promise<void>;
+  /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
+  readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
+  /** A local check before every handler. It is unrelated to guard endpoints. */
+  readonly guard: Guard | undefined;
+  /** By default the caller gets the text of any exception. */
+  readonly callerErrorOf?: CallerErrorOf | undefined;
+};
+
+export type RequestResult = {
+  readonly requestId: string;
+  /** `ok`, or an error code. */
+  readonly result: string;
+  /** Absent if the caller expects no reply. */
+  readonly reply?: EndpointReply;
+};
+
+/** Returns failures as results. `acquireSlot` applies the concurrency limit, and runs only for a valid envelope. */
+export async function handleEndpointRequest(
+  responder: Responder,
+  subject: EndpointRequestSubject,
+  bytes: Uint8Array,
+  acquireSlot: () => boolean,
+): Promise<RequestResult> {
+  const parsed = readRequest(bytes);
+  if (!parsed.ok)
+    return toResult(parsed.id, parsed.replyExpected, errorAtStage(parsed.error, DispatchStage.BeforeDispatch));
+  const { id, replyExpected } = parsed.request;
+  const progress: Progress = { stage: DispatchStage.BeforeDispatch };
+  try {
+    const isDescribe = subject.command === DESCRIBE;
+    const command = responder.commands.get(subject.command);
+    const contract = isDescribe ? DESCRIBE_CONTRACT : command?.contract;
+    const checked = checkRequest(subject, parsed.request, contract, responder.self);
+    if (!acquireSlot()) throw busy();
+    if (presentsHandle(parsed.request.auth))
+      await checkHandle(responder, subject, parsed.request.auth, parsed.request.deadlineMs);
+    const data =
+      command === undefined || isDescribe
+        ? await describeEndpoint(responder, checked.caller)
+        : await run(responder, command, checked, progress);
+    return toResult(id, replyExpected, data);
+  } catch (thrown) {
+    const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? toCotalError(thrown);
+    return toResult(id, replyExpected, errorAtStage(error, progress.stage));
+  }
+}
+
+async function checkHandle(
+  responder: Responder,
+  subject: EndpointRequestSubject,
+  handle: string,
+  deadlineMs = DEFAULT_DEADLINE_MS,
+): Promise<void> {
+  if (responder.checkHandle === undefined)
+    throw artifactRefused("not-lent", `${responder.endpoint} accepts no handles`);
+  await withTimeout(responder.checkHandle(subject, handle), deadlineMs, deadlinePassed);
+}
+
+/** Rejects an oversized request. The reply has no request id, because the body is not parsed. */
+export function rejectOversizedRequest(maxBytes: number): Required<RequestResult> {
+  const cause = badRequest(`the request exceeds this command's limit of ${maxBytes} bytes`, "send a smaller request");
+  return rejectUnparsed(cause);
+}
+
+export function rejectOverBudget(perSecond: number): Required<RequestResult> {
+  const message = `this caller is over its limit of ${perSecond} requests a second, in which large ones count as several`;
+  const next = "send fewer requests, or ask the operator to raise the service's REQUEST_RATE setting";
+  return rejectUnparsed(
+    new CotalError(ErrorCode.ResourceExhausted, message, { next, details: [{ kind: BUSY_DETAIL }] }),
+  );
+}
+
+function rejectUnparsed(cause: CotalError): Required<RequestResult> {
+  const error = errorAtStage(cause, DispatchStage.BeforeDispatch);
+  return { requestId: "", result: error.code, reply: errorReply("", error) };
+}
+
+/** How far the request has progressed, which determines an error's outcome. */
+type Progress = { stage: DispatchStage };
+
+async function describeEndpoint(responder: Responder, caller: Caller): Promise<unknown> {
+  const { endpoint, contract, publicDescriptor } = responder;
+  const registrationRevision = responder.registrationRevision();
+  if (registrationRevision === undefined) {
+    throw new CotalError(ErrorCode.Unavailable, "this instance is not registered yet", {
+      next: "try again shortly",
+    });
+  }
+  const view = publicDescriptor ? undefined : await responder.view(caller);
+  return describeFor({ endpoint, registrationRevision, contract, publicDescriptor }, view);
+}
+
+async function run(
+  responder: Responder,
+  { compiled, handle }: ServedCommand,
+  checked: CheckedRequest,
+  progress: Progress,
+): Promise<unknown> {
+  const { request, caller, target } = checked;
+  const end = performance.now() + (request.deadlineMs ?? DEFAULT_DEADLINE_MS);
+  if (target !== undefined) {
+    await responder.checkTarget(target, caller);
+    if (performance.now() >= end) throw deadlinePassed();
+  }
+  const args = await parseArgs(compiled, request.args);
+  const call = new LazyCallContext(checked, end);
+  if (responder.guard !== undefined) {
+    await responder.guard(compiled.declaration.name, args, call);
+    if (performance.now() >= end) throw deadlinePassed();
+  }
+  progress.stage = DispatchStage.InHandler;
+  const data = await handle(args as never, call);
+  progress.stage = DispatchStage.AfterHandler;
+  return parseResult(compiled, data);
+}
+
+/** Creates `signal` lazily: most handlers never use it, and its timer would outlive the request. */
+class LazyCallContext implements CallContext {
+  readonly caller: Caller;
+  readonly from: string;
+  readonly requestId: string;
+  readonly target: BodyTarget | undefined;
+  readonly traceparent: string | undefined;
+  readonly #end: number;
+  #signal: AbortSignal | undefined;
+
+  /** `end` is the deadline, as a `performance.now()` time. */
+  constructor({ request, caller, target }: CheckedRequest, end: number) {
+    this.caller = caller;
+    this.from = dotForm(caller.principal);
+    this.requestId = request.id;
+    this.target = target;
+    this.traceparent = request.correlation?.traceparent;
+    this.#end = end;
+  }
+
+  get signal(): AbortSignal {
+    return (this.#signal ??= AbortSignal.timeout(Math.max(0, Math.ceil(this.#end - performance.now()))));
+  }
+}
+
+function errorAtStage(error: CotalError, stage: DispatchStage): CotalError {
+  return withOutcome(error, responderOutcome(stage, error.outcome));
+}
+
+function toResult(requestId: string, isCall: boolean, data: unknown): RequestResult {
+  const result = data instanceof CotalError ? data.code : "ok";
+  if (!isCall) return { requestId, result };
+  if (data instanceof CotalError) return { requestId, result, reply: errorReply(requestId, data) };
+  const body = data === undefined ? {} : { data };
+  return { requestId, result, reply: { v: ENVELOPE_VERSION, id: requestId, ok: true, ...body } };
+}
+
+/** The handler is skipped after the deadline, because the caller would never learn that it ran. */
+function deadlinePassed(): CotalError {
+  return new CotalError(ErrorCode.DeadlineExceeded, "the deadline passed before the command could start");
+}
+
+function busy(): CotalError {
+  return new CotalError(ErrorCode.ResourceExhausted, "too many concurrent requests, in total or from this caller", {
+    outcome: Outcome.NotExecuted,
+    next: "try again shortly",
+    details: [{ kind: BUSY_DETAIL }],
+  });
+}

@@ -1,0 +1,223 @@
+/**
+ * Subscribes to an endpoint's request subjects and serves its contract (§13.2, §13.3).
+ *
+ * Invariants
+ * 1. Replayed stored messages and malformed subjects are dropped unparsed. Oversized requests are rejected unparsed,
+ *    because parsing a flood of them could get this connection dropped as a slow consumer.
+ * 2. The reply subject is derived from the request subject. The NATS reply-to field is ignored.
+ * 3. Requests that any instance may answer are received only through the queue group named after the endpoint.
+ * 4. Concurrency is limited in total, per caller and per owner; excess requests get `resource-exhausted`. `describe`
+ *    has its own slots, because anyone may call it.
+ * 5. `stop` accepts no new requests and waits for running ones to reply.
+ * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
+ */
+import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
+import { hasProvenance } from "../../core/contract/headers.ts";
+import { dotForm } from "../../core/contract/principals.ts";
+import type { Contract } from "../contract/schema/contract.ts";
+import type { TrustedView } from "../contract/schema/descriptor.ts";
+import type { BodyTarget } from "../contract/wire/envelope.ts";
+import {
+  type Caller,
+  DESCRIBE,
+  type EndpointRequestSubject,
+  endpointSubjects,
+  parseRequestSubject,
+} from "../contract/wire/grammar.ts";
+import { isCoreEndpoint } from "../contract/wire/names.ts";
+import {
+  type RequestResult,
+  type Responder,
+  handleEndpointRequest,
+  rejectOverBudget,
+  rejectOversizedRequest,
+} from "./answer.ts";
+import type { Guard, HandlerTable } from "./handlers.ts";
+import type { RequestBudget, RequestCost, RequestKind } from "./request-budget.ts";
+import { send } from "./send.ts";
+import { servedCommands } from "./command-table.ts";
+import { type ConcurrencySlots, createConcurrencySlots } from "./concurrency-slots.ts";
+
+export { type CallContext, type Handler, type HandlerTable, type Handlers, handlersOf } from "./handlers.ts";
+
+/** What happened to a request, for logs and metrics. */
+export type ServedEvent = {
+  readonly command: string;
+  readonly from: string;
+  readonly requestId: string;
+  /** `ok`, an error code, or `dropped` for a message that is not a request. */
+  readonly result: string;
+  readonly milliseconds: number;
+};
+
+/** Limits the request rate of each caller. */
+export type CallerLimits = {
+  readonly budget: RequestBudget;
+  readonly perSecond: number;
+  /** Whose budget a request counts against, or `undefined` if it is exempt. */
+  readonly callerOf: (subject: EndpointRequestSubject, payload: Uint8Array) => string | undefined;
+  readonly kindOf: (command: string) => RequestKind;
+};
+
+export type ServeOptions = {
+  readonly nc: NatsConnection;
+  /** Selects the connection that subscribes to a command (default `nc`). One JWT fits only so many subjects. */
+  readonly connectionFor?: (command: string) => NatsConnection;
+  /** Subscribes only to requests for any one instance (`one`), for all of them (`all`) or for this one (`inst`). */
+  readonly onlyRoute?: EndpointRequestSubject["route"];
+  readonly space: string;
+  readonly endpoint: string;
+  readonly instanceId: string;
+  readonly epoch: number;
+  readonly contract: Contract;
+  readonly handlers: HandlerTable;
+  /** KV revision of this instance's service record; `undefined` until it is registered. */
+  readonly registrationRevision: () => number | undefined;
+  /** Shows the whole contract to every caller. With neither this nor `view`, `describe` is `unavailable`. */
+  readonly publicDescriptor?: boolean;
+  /** Looks up which commands `describe` may list for a caller; `undefined` if the lookup fails. */
+  readonly view?: (caller: Caller) => Promise<TrustedView | undefined>;
+  /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
+  readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
+  /** A local check that runs before every handler. It is unrelated to guard endpoints. */
+  readonly guard?: Guard;
+  readonly checkHandle?: Responder["checkHandle"];
+  readonly callerErrorOf?: Responder["callerErrorOf"];
+  /** Groups commands into lanes with separate concurrency limits. By default there is one lane. */
+  readonly lane?: (command: string) => string;
+  /** Maximum request size in bytes, including headers. By default only the broker's limit applies. */
+  readonly maxRequestBytes?: (command: string) => number;
+  /** Maximum concurrent requests per lane. */
+  readonly concurrency: number;
+  /** Maximum concurrent requests per caller and lane. */
+  readonly perCaller: number;
+  readonly callerLimits?: CallerLimits | undefined;
+  readonly onServed: (event: ServedEvent) => void;
+  readonly now: () => number;
+};
+
+export type ServedEndpoint = {
+  /** Stops accepting requests and waits for running ones. */
+  readonly stop: () => Promise<void>;
+};
+
+/** Starts serving. Resolves once the broker has processed every subscription. */
+export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoint> {
+  const { nc, space, endpoint, instanceId, epoch, contract, now, onServed } = options;
+  enablePooledWrites(nc);
+  const commands = servedCommands(contract, options.handlers, options.checkTarget !== undefined);
+  const responder: Responder = {
+    endpoint,
+    self: { instanceId, epoch },
+    contract,
+    commands,
+    registrationRevision: options.registrationRevision,
+    publicDescriptor: options.publicDescriptor ?? false,
+    view: options.view ?? (() => Promise.resolve(undefined)),
+    checkTarget: options.checkTarget ?? (() => Promise.resolve()),
+    guard: options.guard,
+    checkHandle: options.checkHandle,
+    callerErrorOf: options.callerErrorOf,
+  };
+  const subjects = endpointSubjects(space);
+  const replyTo = subjects.replies(endpoint, responder.self);
+  const { lane = () => "", maxRequestBytes = () => Infinity, callerLimits } = options;
+  const overBudget = rejectOverBudget(callerLimits?.perSecond ?? Infinity);
+  const lanes = new Map<string, ConcurrencySlots>();
+  const slotsFor = (command: string): ConcurrencySlots => {
+    const name = command === DESCRIBE ? DESCRIBE : lane(command);
+    const slots = lanes.get(name) ?? createConcurrencySlots(options.concurrency, options.perCaller);
+    lanes.set(name, slots);
+    return slots;
+  };
+  /** Requests that `stop` waits for, including those being rejected. */
+  const running = new Set<Promise<unknown>>();
+
+  const answer = async (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
+    const started = now();
+    const from = dotForm(subject);
+    const slots = slotsFor(subject.command);
+    let acquired = false;
+    const acquireSlot = (): boolean => (acquired = slots.acquire(subject));
+    const { requestId, result, reply } = await handleEndpointRequest(responder, subject, bytes, acquireSlot);
+    if (acquired) slots.release(subject);
+    let replyBytes = 0;
+    const sendError = reply && send(nc, replyTo(subject), reply, (size) => (replyBytes = size));
+    onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
+    return { replyBytes, ok: result === "ok" };
+  };
+  const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
+    const work = answer(subject, bytes);
+    running.add(work);
+    void work.then(() => running.delete(work));
+    return work;
+  };
+  const reject = (subject: EndpointRequestSubject, { requestId, result, reply }: Required<RequestResult>): void => {
+    send(nc, replyTo(subject), reply);
+    onServed({ command: subject.command, from: dotForm(subject), requestId, result, milliseconds: 0 });
+  };
+  const drop = (): void => onServed({ command: "", from: "", requestId: "", result: "dropped", milliseconds: 0 });
+  const onMessage = (error: Error | null, message: Msg): void => {
+    if (error !== null) return;
+    const subject = parseRequestSubject(message.subject);
+    if (subject === undefined) return drop();
+    const maxBytes = maxRequestBytes(subject.command);
+    const { data } = message;
+    const bytes = sizeOf(message);
+    const caller = callerLimits?.callerOf(subject, data);
+    if (bytes > maxBytes) {
+      const refuse = (): void => reject(subject, rejectOversizedRequest(maxBytes));
+      return caller === undefined ? refuse() : callerLimits?.budget.refuse(caller, refuse);
+    }
+    if (isStoredCopy(message)) return drop();
+    if (caller === undefined) return void start(subject, data);
+    callerLimits?.budget.submit(caller, {
+      command: subject.command,
+      bytes,
+      kind: callerLimits.kindOf(subject.command),
+      run: () => start(subject, data),
+      refuse: () => reject(subject, overBudget),
+    });
+  };
+  const { connectionFor = () => nc } = options;
+  // Journal commands arrive through `actions/executor.ts`. A user-defined endpoint subscribes to them anyway, so that a
+  // direct call gets the error `class-mismatch`.
+  const called = [...commands].filter(
+    ([, { contract }]) => contract.class === "ephemeral" || !isCoreEndpoint(endpoint),
+  );
+  const subscriptions = [...called.map(([name]) => name), DESCRIBE].flatMap((command) =>
+    subjects
+      .serve(endpoint, instanceId, command)
+      .filter(({ route }) => route === (options.onlyRoute ?? route))
+      .map(({ subject, queue }) =>
+        connectionFor(command).subscribe(subject, { callback: onMessage, ...(queue === undefined ? {} : { queue }) }),
+      ),
+  );
+  const connections = new Set([...commands.keys(), DESCRIBE].map(connectionFor));
+  await Promise.all([...connections].map((connection) => connection.flush()));
+  return {
+    stop: async () => {
+      // Draining throws if the connection is closed, and then there is nothing to wait for.
+      await Promise.allSettled(subscriptions.map(async (subscription) => subscription.drain()));
+      callerLimits?.budget.flush();
+      await Promise.all(running);
+    },
+  };
+}
+
+/** Message size including headers. nats.js implements `size()` but omits it from the `Msg` type. */
+function sizeOf(message: Msg & { readonly size?: () => number }): number {
+  return message.size?.() ?? message.data.length;
+}
+
+/**
+ * Whether the broker replayed this message from a stream. Unparseable headers also count, so the message is dropped.
+ */
+function isStoredCopy(message: Msg): boolean {
+  try {
+    return hasProvenance(message.headers?.keys() ?? []);
+  } catch {
+    return true;
+  }
+}

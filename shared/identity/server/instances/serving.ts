@@ -1,0 +1,60 @@
+/**
+ * The ledger operations behind endpoint registration (§13.1): name ownership, instance gates (`gate.ts`) and instance
+ * credentials (`credential.ts`). "Serving" here means serving an endpoint, not the HTTP feature of that name.
+ *
+ * A first registration records its intent, reserves an instance ID and creates the gate frozen. A takeover freezes the
+ * existing gate, revokes every credential and checks that the old process is gone (`barrier.ts`). In both cases the
+ * caller then stores the registration, opens the gate and sets its epoch in one compare-and-set, and records a
+ * credential.
+ *
+ * Invariants
+ * 1. A name has one permanent owner (§13.2). Instance IDs are generated here, reserved like lifecycle UIDs and never
+ *    reused.
+ * 2. The operation ID is derived from the caller's public nkey (`userKey`), so retries are idempotent. If two processes
+ *    take over one instance at once, the last one serves and the other is rejected.
+ */
+import { retryOnConflict } from "../../../core/broker/errors.ts";
+import { canonicalDigest } from "../../../core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
+import { dotForm } from "../../../core/contract/principals.ts";
+import { ServiceNameRow, endpointKey } from "../../rows/endpoints.ts";
+import { recordServeCredential } from "./credential.ts";
+import { freezeInstanceGate, openInstanceGate } from "./gate.ts";
+import { frozenGatesIn } from "./frozen-gates.ts";
+import type { AssignRequest, ServeCredentialRequest, ServingLedger, ServingLedgerDeps } from "./types.ts";
+import { createOrRead } from "../store.ts";
+
+const MAX_ATTEMPTS = 8;
+
+export function servingLedger(deps: ServingLedgerDeps): ServingLedger {
+  return {
+    assign: (request) => assign(deps, request),
+    begin: (request) => retryOnConflict(MAX_ATTEMPTS, () => freezeInstanceGate(deps, request)),
+    open: (request) => retryOnConflict(MAX_ATTEMPTS, () => openInstanceGate(deps, request)),
+    enter: (request) => recordCredential(deps, request),
+    held: async (cursor) => frozenGatesIn(await deps.gatePage(cursor)),
+  };
+}
+
+async function assign({ ledger, space, accountKey }: ServingLedgerDeps, { endpoint, owner, by }: AssignRequest) {
+  const requestDigest = canonicalDigest({ endpoint, owner });
+  const { value } = await createOrRead(ledger, "auth", endpointKey.name(endpoint), ServiceNameRow, {
+    v: 1,
+    kind: "service-name",
+    accountPublicKey: accountKey,
+    space,
+    endpoint,
+    owner,
+    claimReference: dotForm(by),
+    requestId: `assign-${requestDigest.slice(-32)}`,
+    requestDigest,
+  });
+  if (value.owner === owner && value.endpoint === endpoint) return;
+  throw notExecuted(ErrorCode.AlreadyExists, `the name ${endpoint} belongs to another owner`, "choose another name");
+}
+
+async function recordCredential(deps: ServingLedgerDeps, request: ServeCredentialRequest): Promise<void> {
+  // Shared by all attempts, so that one that loses to a takeover revokes the row that an earlier one created.
+  const wrote = { row: false };
+  await retryOnConflict(MAX_ATTEMPTS, () => recordServeCredential(deps, request, wrote));
+}

@@ -1,0 +1,94 @@
+/**
+ * State transitions for gates and heads. A gate controls whether a lifecycle can get credentials. A head points from an
+ * alias (`owner.actor`) to its current lifecycle.
+ *
+ * Invariant: every new state comes from the state machine and is written by compare-and-set. After a conflict the row
+ * is reread, and the machine decides whether the step still applies.
+ */
+import { isConflict } from "../../core/broker/errors.ts";
+import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { type Principal, dotForm, samePrincipal } from "../../core/contract/principals.ts";
+import { type GateStep, stepGate } from "../rows/gate-machine.ts";
+import { type HeadStep, stepHead } from "../rows/head-machine.ts";
+import { GateRow, HeadRow, ledgerKey } from "../rows/ledger.ts";
+import { type LedgerStore, type Row, readRow } from "./store.ts";
+
+/** Throws `failed-precondition` if the row names another alias (§13.1). */
+export async function readHead(store: Pick<LedgerStore, "read">, who: Principal): Promise<Row<HeadRow> | undefined> {
+  const key = ledgerKey.head(who);
+  const found = await readRow(store, "records", key, HeadRow);
+  if (found === undefined || samePrincipal(found.value, who)) return found;
+  throw new CotalError(ErrorCode.FailedPrecondition, `the ledger row ${key} names another alias`, {
+    outcome: Outcome.NotExecuted,
+    next: "the row is corrupt; compare it with a backup, or restore the space",
+  });
+}
+
+export const readGate = (store: Pick<LedgerStore, "read">, uid: string): Promise<Row<GateRow> | undefined> =>
+  readRow(store, "auth", ledgerKey.gate(uid), GateRow);
+
+/** `moved`: this call wrote the step. `done`: it was already applied. `refused`: the row's state (`now`) forbids it. */
+export type LedgerTransition<T> =
+  | { readonly kind: "moved" | "done"; readonly now: Row<T> }
+  | { readonly kind: "refused"; readonly now: Row<T> | undefined };
+
+export function moveGate(store: LedgerStore, uid: string, step: GateStep): Promise<LedgerTransition<GateRow>> {
+  const key = ledgerKey.gate(uid);
+  return applyLedgerTransition(
+    () => readGate(store, uid),
+    (gate) => stepGate(gate, step),
+    (row, revision) =>
+      revision === undefined ? store.create("auth", key, row) : store.cas("auth", key, row, revision),
+  );
+}
+
+export function moveHead(store: LedgerStore, who: Principal, step: HeadStep): Promise<LedgerTransition<HeadRow>> {
+  const key = ledgerKey.head(who);
+  return applyLedgerTransition(
+    () => readHead(store, who),
+    (head) => stepHead(head, step),
+    (row, revision) =>
+      revision === undefined ? store.create("records", key, row) : store.cas("records", key, row, revision),
+  );
+}
+
+const MAX_ATTEMPTS = 8;
+
+type Move<T> = { readonly kind: "move"; readonly row: T } | { readonly kind: "done" | "refused" };
+
+/** Reads a row, computes its next state and writes it, retrying on conflict. */
+export async function applyLedgerTransition<T>(
+  read: () => Promise<Row<T> | undefined>,
+  decide: (found: T | undefined) => Move<T>,
+  write: (row: T, revision: number | undefined) => Promise<number>,
+): Promise<LedgerTransition<T>> {
+  for (let attempt = 1; ; attempt += 1) {
+    const found = await read();
+    const decision = decide(found?.value);
+    if (decision.kind !== "move") {
+      return decision.kind === "done" && found !== undefined
+        ? { kind: "done", now: found }
+        : { kind: "refused", now: found };
+    }
+    try {
+      return { kind: "moved", now: { value: decision.row, revision: await write(decision.row, found?.revision) } };
+    } catch (error) {
+      if (!isConflict(error) || attempt === MAX_ATTEMPTS) throw error;
+    }
+  }
+}
+
+export function describeGate(gate: GateRow | undefined): string {
+  if (gate === undefined) return "missing";
+  return gate.state === "open" ? "open" : `${gate.state}, held by ${gate.op.kind} ${gate.op.opId}`;
+}
+
+export function requireHeadTransition(result: LedgerTransition<HeadRow>, who: Principal): Row<HeadRow> {
+  if (result.kind !== "refused") return result.now;
+  const { now } = result;
+  const state = now === undefined ? "has no lifecycle" : `is ${now.value.state} under ${now.value.lifecycleUid}`;
+  throw new CotalError(ErrorCode.FailedPrecondition, `${dotForm(who)} ${state}: another operation has changed it`, {
+    outcome: Outcome.NotExecuted,
+    next: "check its current lifecycle, and try again with that one if intended",
+  });
+}

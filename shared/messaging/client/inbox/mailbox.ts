@@ -1,0 +1,226 @@
+/**
+ * Queues received items in memory until the reader (the application's inbox loop or handler) asks for them.
+ *
+ * Invariants
+ * 1. Each source has its own queue, or lane. The durable and history lanes never drop entries, because their sources
+ *    apply backpressure. The live lane is bounded and drops its oldest entry. The payload never determines the lane.
+ * 2. The reader gets entries in arrival order across lanes.
+ * 3. A failure is thrown to the reader once, and reading can continue afterwards.
+ * 4. A role request must be claimed before the reader gets it, by its `EntryGate` (unrelated to ledger gates). Claiming
+ *    ends the sender's chance to cancel (§8.1), so it starts only when the entry is next and a reader is waiting. If
+ *    the claim cannot be made yet, the entry is deferred: it keeps its place but does not block later ones.
+ */
+import type { CotalError } from "../../../core/contract/errors.ts";
+
+export const Lane = { Durable: 0, History: 1, Live: 2 } as const;
+export type Lane = (typeof Lane)[keyof typeof Lane];
+
+/** `show` gives the entry to the reader, `gone` discards it, and `later` skips it until `retry` is called. */
+export type GateDecision = "show" | "gone" | "later";
+
+export type EntryGate = {
+  /** Tries to claim the role request, just before the reader would get it. Never rejects. */
+  readonly open: () => Promise<GateDecision>;
+  /** True if this session no longer has the request, for example because it was NAKed. */
+  readonly isGone: () => boolean;
+};
+
+export type Mailbox<Entry> = {
+  readonly push: (lane: Lane, entry: Entry) => void;
+  readonly pushGated: (gate: EntryGate, entry: Entry) => void;
+  /** Makes deferred entries eligible again. */
+  readonly retry: () => void;
+  /** Lists the entries in order, without removing any or consulting gates. */
+  readonly peek: () => Entry[];
+  /** Resolves with the next entry, or `undefined` once closed. Rejects with an error passed to `fail`. */
+  readonly next: () => Promise<Entry | undefined>;
+  /** Returns the next entry if it is available now and not gated. */
+  readonly poll: () => Entry | undefined;
+  /** Resolves a pending `next` with `undefined`. */
+  readonly release: () => void;
+  readonly waiting: (lane: Lane) => number;
+  /** Resolves when the lane holds fewer than `below` entries, or the mailbox is closed. */
+  readonly waitForCapacity: (lane: Lane, below: number) => Promise<void>;
+  readonly fail: (error: CotalError) => void;
+  /** Clears a failure that has not been thrown yet. */
+  readonly recover: () => void;
+  /** Ends reading and returns the unread entries. */
+  readonly close: () => Entry[];
+};
+
+export type MailboxOptions<Entry> = {
+  readonly liveCapacity: number;
+  /** Called for each entry dropped from the live lane. */
+  readonly onDropped: (entry: Entry) => void;
+};
+
+type Slot<Entry> = { readonly order: number; readonly entry: Entry };
+type Gated<Entry> = Slot<Entry> & { readonly gate: EntryGate; isDeferred: boolean };
+
+export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<Entry> {
+  const lanes = [createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>()] as const;
+  /** Role requests, in arrival order and outside the lanes. The session's `limits.roleHeld` keeps this list short. */
+  let gated: Gated<Entry>[] = [];
+  let beingClaimed: Gated<Entry> | undefined;
+  const capacityWaiters = new Set<() => void>();
+  let order = 0;
+  let failure: CotalError | undefined;
+  let closed = false;
+  let reader:
+    | { readonly resolve: (entry: Entry | undefined) => void; readonly reject: (error: CotalError) => void }
+    | undefined;
+
+  const oldestLane = () => {
+    let first: (typeof lanes)[number] | undefined;
+    for (const lane of lanes) {
+      const head = lane.peek();
+      if (head === undefined) continue;
+      if (first === undefined || head.order < (first.peek()?.order ?? 0)) first = lane;
+    }
+    return first;
+  };
+  const dequeue = (lane: (typeof lanes)[number] | undefined): Slot<Entry> | undefined => {
+    const slot = lane?.shift();
+    if (slot !== undefined) for (const check of capacityWaiters) check();
+    return slot;
+  };
+  const removeGated = (slot: Gated<Entry>): void => {
+    gated = gated.filter((other) => other !== slot);
+  };
+  const pruneGated = (): Gated<Entry>[] => (gated = gated.filter(({ gate }) => !gate.isGone()));
+  const claimAndDeliver = async (slot: Gated<Entry>): Promise<void> => {
+    beingClaimed = slot;
+    const decision = await slot.gate.open();
+    beingClaimed = undefined;
+    if (decision === "later") slot.isDeferred = true;
+    // If the reader stopped waiting, the entry stays queued and its gate is consulted again later.
+    if (decision === "show" && (reader === undefined || !gated.includes(slot))) return serveReader();
+    if (decision !== "later") removeGated(slot);
+    if (decision !== "show") return serveReader();
+    const waiting = reader;
+    reader = undefined;
+    waiting?.resolve(slot.entry);
+  };
+  /** The first eligible gated entry, if it arrived before the head of this lane. */
+  const gatedBefore = (lane: (typeof lanes)[number] | undefined): Gated<Entry> | undefined => {
+    const candidate = closed ? undefined : gated.find(({ isDeferred }) => !isDeferred);
+    return candidate !== undefined && candidate.order < (lane?.peek()?.order ?? Number.POSITIVE_INFINITY)
+      ? candidate
+      : undefined;
+  };
+  const serveReader = (): void => {
+    if (reader === undefined || beingClaimed !== undefined) return;
+    const waiting = reader;
+    const lane = oldestLane();
+    const candidate = gatedBefore(lane);
+    if (candidate !== undefined) return void claimAndDeliver(candidate);
+    const slot = dequeue(lane);
+    if (slot === undefined && failure === undefined && !closed) return;
+    reader = undefined;
+    if (slot !== undefined) return waiting.resolve(slot.entry);
+    if (failure === undefined) return waiting.resolve(undefined);
+    const error = failure;
+    failure = undefined;
+    waiting.reject(error);
+  };
+
+  return {
+    push: (lane, entry) => {
+      if (closed) return;
+      lanes[lane].push({ order: (order += 1), entry });
+      if (lane === Lane.Live && lanes[lane].size() > options.liveCapacity) {
+        const oldest = lanes[lane].shift();
+        if (oldest !== undefined) options.onDropped(oldest.entry);
+      }
+      serveReader();
+    },
+    pushGated: (gate, entry) => {
+      if (closed) return;
+      pruneGated().push({ order: (order += 1), entry, gate, isDeferred: false });
+      serveReader();
+    },
+    retry: () => {
+      for (const slot of gated) slot.isDeferred = false;
+      serveReader();
+    },
+    peek: () =>
+      [...lanes.flatMap((lane) => lane.all()), ...pruneGated()]
+        .toSorted((a, b) => a.order - b.order)
+        .map(({ entry }) => entry),
+    next: () =>
+      new Promise((resolve, reject) => {
+        reader?.resolve(undefined);
+        reader = { resolve, reject };
+        serveReader();
+      }),
+    poll: () => {
+      if (reader !== undefined || beingClaimed !== undefined) return undefined;
+      const lane = oldestLane();
+      return gatedBefore(lane) === undefined ? dequeue(lane)?.entry : undefined;
+    },
+    release: () => {
+      reader?.resolve(undefined);
+      reader = undefined;
+    },
+    waiting: (lane) => lanes[lane].size(),
+    waitForCapacity: (lane, below) =>
+      new Promise((resolve) => {
+        const check = (): void => {
+          if (!closed && lanes[lane].size() >= below) return;
+          capacityWaiters.delete(check);
+          resolve();
+        };
+        capacityWaiters.add(check);
+        check();
+      }),
+    fail: (error) => {
+      failure = error;
+      serveReader();
+    },
+    recover: () => {
+      failure = undefined;
+    },
+    close: () => {
+      closed = true;
+      const unread: Entry[] = [];
+      for (let slot = dequeue(oldestLane()); slot !== undefined; slot = dequeue(oldestLane())) unread.push(slot.entry);
+      unread.push(...pruneGated().map(({ entry }) => entry));
+      gated = [];
+      for (const check of capacityWaiters) check();
+      serveReader();
+      return unread;
+    },
+  };
+}
+
+type Fifo<T> = {
+  readonly push: (value: T) => void;
+  readonly shift: () => T | undefined;
+  readonly peek: () => T | undefined;
+  readonly size: () => number;
+  readonly all: () => T[];
+};
+
+/** Uses a head index, because `Array.shift` takes linear time on long arrays. */
+function createFifo<T>(): Fifo<T> {
+  let items: (T | undefined)[] = [];
+  let head = 0;
+  return {
+    push: (value) => void items.push(value),
+    peek: () => items[head],
+    size: () => items.length - head,
+    all: () => items.slice(head).filter((item) => item !== undefined),
+    shift: () => {
+      if (head >= items.length) return undefined;
+      const value = items[head];
+      // Otherwise the array would retain up to a thousand messages that have been handled.
+      items[head] = undefined;
+      head += 1;
+      if (head > 1024 && head * 2 > items.length) {
+        items = items.slice(head);
+        head = 0;
+      }
+      return value;
+    },
+  };
+}

@@ -1,0 +1,77 @@
+/**
+ * Reads that services perform for clients, which cannot access storage directly. The provisioner serves the space
+ * settings; the delivery service serves channels, roster, frontier and history.
+ *
+ * A failed read or malformed reply is always an error, never an empty result (§6).
+ */
+import type { z } from "zod";
+import { ProvisionerCommand, ReadCommand } from "../../core/contract/command-names.ts";
+import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { SpaceAnswer } from "../../spaces/contract/provisioner-shapes.ts";
+import {
+  ChannelsAnswer,
+  FrontierAnswer,
+  type HistoryArgs,
+  HistoryAnswer,
+  type RosterArgs,
+  RosterAnswer,
+} from "../contract/reads-shapes.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+
+type Channels = z.infer<typeof ChannelsAnswer>;
+
+export type Reads = {
+  readonly space: () => Promise<z.infer<typeof SpaceAnswer>>;
+  /** Lists all registered channels, sorted by name. */
+  readonly channels: () => Promise<Pick<Channels, "defaults" | "channels">>;
+  readonly frontier: (channel: string) => Promise<z.infer<typeof FrontierAnswer>>;
+  readonly roster: (args: z.infer<typeof RosterArgs>) => Promise<z.infer<typeof RosterAnswer>>;
+  readonly history: (args: z.infer<typeof HistoryArgs>) => Promise<z.infer<typeof HistoryAnswer>>;
+};
+
+export function createReads(call: Call, deadlineMs: number): Reads {
+  const read = async <Answer extends z.ZodType>(
+    command: ReadCommand | typeof ProvisionerCommand.Space,
+    args: unknown,
+    replySchema: Answer,
+  ): Promise<z.output<Answer>> => {
+    const endpoint = command === ProvisionerCommand.Space ? EndpointName.Provisioner : EndpointName.Delivery;
+    const { data } = await call(endpoint, command, args, { deadlineMs });
+    const parsed = replySchema.safeParse(data);
+    if (parsed.success) return parsed.data;
+    throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {
+      outcome: Outcome.Executed,
+      next: "check that the services and this client are the same version",
+    });
+  };
+  return {
+    space: () => read(ProvisionerCommand.Space, {}, SpaceAnswer),
+    channels: async () => {
+      const byName = new Map<string, Channels["channels"][number]>();
+      let cursor: number | undefined;
+      for (;;) {
+        const args = cursor === undefined ? {} : { cursor };
+        const page = await read(ReadCommand.Channels, args, ChannelsAnswer);
+        // A channel that changes during paging appears again. The later entry wins.
+        for (const entry of page.channels) byName.set(entry.channel, entry);
+        if (page.cursor === undefined) {
+          const channels = [...byName.values()].toSorted((a, b) => (a.channel < b.channel ? -1 : 1));
+          return { defaults: page.defaults, channels };
+        }
+        if (cursor !== undefined && page.cursor <= cursor) throw noProgressError();
+        ({ cursor } = page);
+      }
+    },
+    frontier: (channel) => read(ReadCommand.Frontier, { channel }, FrontierAnswer),
+    roster: (args) => read(ReadCommand.Roster, args, RosterAnswer),
+    history: (args) => read(ReadCommand.History, args, HistoryAnswer),
+  };
+}
+
+function noProgressError(): CotalError {
+  return new CotalError(ErrorCode.Internal, "the channel list's cursor did not advance", {
+    outcome: Outcome.Executed,
+    next: "check that the services and this client are the same version",
+  });
+}

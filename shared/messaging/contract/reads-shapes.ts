@@ -1,0 +1,120 @@
+/**
+ * Schemas of the mediated reads. Clients cannot access the store, so the delivery service reads it for them. Each
+ * response fits in one message and says where the next page starts.
+ */
+import { z } from "zod";
+import { DIGEST, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
+import { isChannel, isChannelPattern } from "../../core/contract/channels.ts";
+import { ChannelConfig, ChannelDefaults } from "./channel-config.ts";
+import { MEMBER_KINDS } from "../../endpoints/rows/record-kinds.ts";
+
+const channel = z.string().refine(isChannel, "not a concrete channel");
+const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
+const digest = z.string().regex(DIGEST);
+const count = z.int().nonnegative();
+const sequence = z.number().int().nonnegative();
+
+/** Requests a page of the channel registry, ordered by last change. */
+export const ChannelsArgs = z.looseObject({ cursor: sequence.optional() });
+export const ChannelsAnswer = z.looseObject({
+  defaults: ChannelDefaults,
+  channels: z.array(z.looseObject({ channel: z.string(), config: ChannelConfig })),
+  /** Absent on the last page. */
+  cursor: sequence.optional(),
+});
+
+/** Requests a page of raw presence records. The client validates them (§6). */
+export const RosterArgs = z.looseObject({
+  cursor: sequence.optional(),
+  limit: z.number().int().min(1).max(1000).optional(),
+});
+export const RosterAnswer = z.looseObject({
+  records: z.array(z.looseObject({ key: z.string(), value: z.unknown() })),
+  /** Absent on the last page. */
+  cursor: sequence.optional(),
+});
+
+/** Requests a channel's settings and the sequence that separates history from new posts for a joining client (§7). */
+export const FrontierArgs = z.looseObject({ channel: pattern });
+export const FrontierAnswer = z.looseObject({
+  /** Last sequence of the CHAT stream, which stores the posts of all channels. */
+  frontier: sequence,
+  config: ChannelConfig.optional(),
+  defaults: ChannelDefaults,
+});
+
+/** One channel's history: from `fromSeq` (or `sinceMs`, epoch ms) up to `upToSeq`, or the newest `last` messages. */
+export const HistoryArgs = z.looseObject({
+  channel,
+  fromSeq: sequence.optional(),
+  sinceMs: z.number().nonnegative().optional(),
+  upToSeq: sequence.optional(),
+  limit: z.number().int().min(1).max(1000).optional(),
+  last: z.number().int().min(1).max(1000).optional(),
+});
+export const StoredMessage = z.looseObject({
+  seq: sequence,
+  /** When the broker stored it, epoch ms. */
+  storedAt: z.number(),
+  subject: z.string(),
+  /** UTF-8 text of the payload as it was published. */
+  data: z.string(),
+  /** Header names only, without their values. */
+  headers: z.array(z.string()).optional(),
+});
+export const HistoryAnswer = z.looseObject({
+  messages: z.array(StoredMessage),
+  /** Start of the next page. Absent at the end of the range. */
+  nextSeq: sequence.optional(),
+  /** Set if a read of the `last` messages reached its size or work limit. Pass it as `upToSeq` to continue. */
+  olderUpToSeq: sequence.optional(),
+  /** Number of messages skipped because they are not valid UTF-8 or are too large for a reply. */
+  unreadable: z.number().int().optional(),
+});
+
+/** Requests a page of direct messages: the whole space's for an admin (`dm-history`), or the caller's (`own-dms`). */
+export const DmHistoryArgs = z.looseObject({
+  fromSeq: sequence.optional(),
+  limit: z.number().int().min(1).max(500).optional(),
+});
+
+/** Requests published contract artifacts. The caller verifies their digests. */
+export const ArtifactsArgs = z.strictObject({ digests: z.array(digest).min(1).max(32) });
+export const ArtifactsAnswer = z.looseObject({
+  /** `text` is the canonical JSON. The digest covers its UTF-8 bytes. */
+  artifacts: z.array(z.looseObject({ digest, text: z.string() })),
+  /** Digests with no published artifact. */
+  missing: z.array(digest),
+  /** Digests that did not fit in this response. Request them again. */
+  left: z.array(digest).optional(),
+});
+
+/** Requests a page of registered endpoint instances. */
+export const EndpointsArgs = z.looseObject({ cursor: sequence.optional() });
+export const ListedEndpoint = z.looseObject({
+  endpoint: z.string(),
+  instanceId: z.string().regex(LIFECYCLE_UID),
+  /** The owner that registered the instance. */
+  owner: z.string(),
+  registrationRevision: count,
+  clusterDigests: z.array(digest),
+  protocol: z.looseObject({ v: count }),
+  /** From the latest status report. Absent before the first. */
+  epoch: count.optional(),
+  state: z.string().optional(),
+});
+export type ListedEndpoint = z.infer<typeof ListedEndpoint>;
+export const EndpointsAnswer = z.looseObject({
+  endpoints: z.array(ListedEndpoint),
+  /** Absent on the last page. */
+  cursor: sequence.optional(),
+});
+
+/** Requests a page of raw records of a kind that every client may read. */
+export const RecordsArgs = z.strictObject({ kind: z.enum(MEMBER_KINDS), cursor: sequence.optional() });
+export const RecordsAnswer = z.looseObject({
+  /** `revision` can be used for compare-and-set. `value` is `null` if it is invalid JSON or nested too deeply. */
+  records: z.array(z.looseObject({ key: z.string(), revision: count, value: z.unknown() })),
+  /** Absent on the last page. */
+  cursor: sequence.optional(),
+});

@@ -1,0 +1,55 @@
+/**
+ * Removes a retired lifecycle's durables for direct messages (`dm`) and copies of posts (`dlv`), and its
+ * read list (§13.1).
+ *
+ * Deletions use the `cleaner` connection, whose credential is limited to this lifecycle. Reads use `store`.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { kvKey } from "../../core/contract/broker-subjects.ts";
+import { Header } from "../../core/contract/headers.ts";
+import { bucketStream, dlvDurable, dmDurable, spaceNames } from "../../core/contract/names.ts";
+import type { Principal } from "../../core/contract/principals.ts";
+import { ledgerKey } from "../../identity/rows/ledger.ts";
+import { deleteConsumer, streamState } from "../../core/broker/streams/ensure.ts";
+import { leaderLast } from "../../core/broker/storage/leader.ts";
+import { isKvTombstone } from "../../core/broker/storage/stored-headers.ts";
+import { type Writer, createWriter } from "../../core/broker/storage/write.ts";
+
+export type RetiredLifecycle = { readonly space: string; readonly principal: Principal; readonly uid: string };
+
+/** Idempotent. `effect` wraps each step so that tests can simulate a crash before or after it. */
+export async function removeLifecycleResources(
+  store: NatsConnection,
+  cleaner: NatsConnection,
+  { effect }: Pick<Writer, "effect">,
+  { space, principal, uid }: RetiredLifecycle,
+): Promise<void> {
+  const { dm, dlv } = spaceNames(space);
+  // Delete the read list first. While it exists, the repair that follows a stream rollback may recreate a durable.
+  await effect(() => removeReadList(store, cleaner, { space, principal, uid }));
+  await effect(() => deleteConsumer(cleaner, dm, dmDurable(principal, uid)));
+  await effect(() => deleteConsumer(cleaner, dlv, dlvDurable(principal, uid)));
+}
+
+/** Writes a delete marker by compare-and-set, unless the row is already deleted. */
+export async function removeReadList(
+  store: NatsConnection,
+  cleaner: NatsConnection,
+  { space, principal, uid }: RetiredLifecycle,
+): Promise<void> {
+  const bucket = spaceNames(space).bucket.acl;
+  const key = ledgerKey.acl(principal, uid);
+  const stream = bucketStream(bucket);
+  const entry = await leaderLast(store, stream, kvKey(bucket, key));
+  if (entry === undefined || isKvTombstone(entry.headers)) return;
+  await createWriter({ nc: cleaner }).cas(stream, kvKey(bucket, key), new Uint8Array(), entry.seq, {
+    headers: { [Header.KvOperation]: "DEL" },
+  });
+}
+
+/** Returns the last sequence of each message stream. */
+export async function frontiersOf(nc: NatsConnection, space: string): Promise<Readonly<Record<string, number>>> {
+  const { chat, dm, dlv, task } = spaceNames(space);
+  const last = async (stream: string) => [stream, (await streamState(nc, stream)).lastSeq] as const;
+  return Object.fromEntries(await Promise.all([chat, dm, dlv, task].map(last)));
+}

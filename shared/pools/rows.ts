@@ -1,0 +1,56 @@
+/** What is stored about a pool's items (§13.5). Times are in epoch milliseconds. */
+import { z } from "zod";
+import { canonicalJson } from "../core/contract/canonical.ts";
+import { count } from "../endpoints/contract/schema/documents.ts";
+import { AcceptanceFact } from "../actions/contract/facts.ts";
+import { GoalOutcome, MAX_GOAL_BYTES } from "../actions/contract/goal.ts";
+
+/** Maximum size of a stored item: a full submission and the fields around it. */
+export const MAX_ITEM_BYTES = MAX_GOAL_BYTES + 4096;
+
+/**
+ * Fields that every record of an item copies from its acceptance fact, so that finishing it need not read the fact.
+ * `sourceSeq` is the submission's stream sequence.
+ */
+const Origin = z.object({ v: z.literal(1), fingerprint: z.string(), sourceSeq: count, acceptedAt: count });
+
+/** The fields of a queued item that leasing needs. Its request was validated when it was accepted. */
+export const PoolItem = Origin.extend({
+  /** When the item expires if it is still unfinished. No lease extends past this time. */
+  workExpiry: count,
+  request: z.object({
+    args: z.unknown().optional(),
+    correlation: z.object({ traceparent: z.string().optional() }).optional(),
+  }),
+});
+export type PoolItem = z.infer<typeof PoolItem>;
+export type ItemOrigin = Omit<PoolItem, "request">;
+
+export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0 }: AcceptanceFact): ItemOrigin {
+  return { v: 1, fingerprint, sourceSeq, acceptedAt: ts, workExpiry };
+}
+
+/** Uses canonical JSON, so that a repair after a crash writes the same bytes. */
+export function encodeItem(fact: AcceptanceFact): Uint8Array {
+  return Buffer.from(canonicalJson({ ...originOf(fact), id: fact.id, caller: fact.caller, request: fact.request }));
+}
+
+/** `fencingToken` counts the item's leases. It is 0, and there is no worker, if the item ended without a lease. */
+const leaseFields = { fencingToken: count, worker: AcceptanceFact.shape.caller.optional() };
+
+/** An item's latest lease. */
+export const LeaseRow = Origin.extend({
+  ...leaseFields,
+  workExpiry: count,
+  leaseDeadline: count,
+  /** Lets any provisioner acknowledge the delivery. Workers never see it. */
+  ackSubject: z.string().optional(),
+});
+export type LeaseRow = z.infer<typeof LeaseRow>;
+
+/** An item's result. `worker` is present only if a worker committed it. */
+export const WorkFact = Origin.extend({ ...GoalOutcome.shape, ...leaseFields, ts: count });
+export type WorkFact = z.infer<typeof WorkFact>;
+
+/** The keys of submissions that have been promised a slot in a pool, and may not be in its queue yet. */
+export const ReservationsRow = z.object({ v: z.literal(1), keys: z.array(z.string()) });

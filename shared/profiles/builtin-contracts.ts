@@ -1,0 +1,77 @@
+/**
+ * Contracts of the built-in endpoints. Each is compiled on first use, so a CLI command pays only for those it needs.
+ *
+ * Their descriptors are public. The grants control who may call each command.
+ */
+import { type Contract, compileContract } from "../endpoints/contract/schema/contract.ts";
+import { type ClusterDeclaration } from "../endpoints/contract/schema/declare.ts";
+import { AUTH_CLUSTER } from "../identity/contract/commands.ts";
+import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import { PROVISIONER_CLUSTER } from "../spaces/contract/provisioner.ts";
+import { READS_CLUSTER } from "../spaces/contract/reads.ts";
+import { STATE_CLUSTER } from "../checkpoints/contract/commands.ts";
+import { WORKFLOW_CLUSTER } from "../workflows/contract/commands.ts";
+import { SERVING_CLUSTER } from "../serving/contract/commands.ts";
+import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../agents/contract/manager.ts";
+import { WORKSPACE_CLUSTER } from "../agents/contract/workspace.ts";
+import { ANCHOR_CLUSTER } from "../delegation/contract/anchor-commands.ts";
+import { TRAIT_CLUSTER } from "../delegation/contract/traits.ts";
+import { ATTACH_CLUSTER } from "../agents/contract/attach.ts";
+import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../delegation/contract/commands.ts";
+import { AUTHORITY_CLUSTER } from "../identity/contract/authorities.ts";
+import { POOLS_CLUSTER } from "../pools/contract/commands.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
+import { REMOTE_CLUSTER } from "../agents/contract/remote.ts";
+import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../agents/contract/transfer.ts";
+import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contract/retention.ts";
+
+const CLUSTERS = {
+  [EndpointName.Provisioner]: [
+    PROVISIONER_CLUSTER,
+    STATE_CLUSTER,
+    ANCHOR_CLUSTER,
+    TRAIT_CLUSTER,
+    SERVICE_CLUSTER,
+    HANDLE_CHECK_CLUSTER,
+    POOLS_CLUSTER,
+    TRANSFER_BUCKET_CLUSTER,
+    RETENTION_CLUSTER,
+  ],
+  [EndpointName.Auth]: [
+    AUTH_CLUSTER,
+    SERVICE_AUTHORITY_CLUSTER,
+    DELEGATION_CLUSTER,
+    AUTHORITY_CLUSTER,
+    IDENTITY_RETENTION_CLUSTER,
+  ],
+  [EndpointName.Delivery]: [DELIVERY_CLUSTER, READS_CLUSTER],
+  [EndpointName.Manager]: [
+    MANAGER_CLUSTER,
+    ATTACH_CLUSTER,
+    REMOTE_CLUSTER,
+    TRANSFER_CLUSTER,
+    WORKSPACE_CLUSTER,
+    CUSTOM_SPAWN_CLUSTER,
+  ],
+  [EndpointName.Workflow]: [WORKFLOW_CLUSTER],
+  [EndpointName.Serving]: [SERVING_CLUSTER],
+} as const satisfies Partial<Record<EndpointName, readonly ClusterDeclaration[]>>;
+
+/** A built-in endpoint that has a contract. */
+export type BuiltinEndpoint = keyof typeof CLUSTERS;
+
+export function isBuiltinEndpoint(name: string): name is BuiltinEndpoint {
+  return Object.hasOwn(CLUSTERS, name);
+}
+
+const compiled = new Map<BuiltinEndpoint, Contract>();
+
+export function builtinContract(endpoint: BuiltinEndpoint): Contract {
+  const cached = compiled.get(endpoint);
+  if (cached !== undefined) return cached;
+  // A unit test checks that these schemas compile, so daemons need not verify that at every start.
+  const contract = compileContract(CLUSTERS[endpoint]);
+  compiled.set(endpoint, contract);
+  return contract;
+}

@@ -1,0 +1,212 @@
+/**
+ * Mints NATS user JWTs with a profile's permissions (`shared/grants`), and reads the holder's identity back from them.
+ *
+ * Invariants
+ * 1. Permissions come only from an implemented profile.
+ * 2. The JWT's `name` is the holder's principal, which the broker shows in connection lists.
+ * 3. Every JWT has connection limits and an expiry.
+ * 4. Signing is synchronous and uses `node:crypto` for speed, because the callout mints a JWT for each connection.
+ */
+import { decode } from "@nats-io/jwt";
+import { z } from "zod";
+import type { Account } from "../core/contract/permission-row.ts";
+import { type BuiltProfile, PROFILES, type ScopeOf, isBuilt, profileRows } from "./matrix.ts";
+import { MAX_GRANT_BYTES, MAX_JWT_BYTES, checkGrantSize, checkJwtSize } from "./size-limits.ts";
+import { type Permissions, permissionsOf } from "./permissions.ts";
+import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../core/contract/errors.ts";
+import { ACCOUNT_NKEY, USER_NKEY } from "../core/contract/grammar.ts";
+import { type Principal, connId, dotForm, parseDotForm } from "../core/contract/principals.ts";
+import { isChannelPattern } from "../core/contract/channels.ts";
+import { isCapability } from "../endpoints/contract/wire/capabilities.ts";
+import { spaceSubjects } from "../core/contract/subjects.ts";
+import type { ConnectionLimits } from "../core/contract/space-settings.ts";
+import { type SigningKey, isPublicKey } from "../core/keys/keys.ts";
+import { signedJwt, verifiedClaims } from "../core/keys/nats-jwt.ts";
+
+export type MintRequest<Name extends BuiltProfile> = {
+  readonly profile: Name;
+  /** The values that fill in the profile's template, such as the space, the holder and its channels. */
+  readonly scope: ScopeOf<Name>;
+  readonly account: Account;
+  /** Identity key of the account the user belongs to. */
+  readonly accountKey: string;
+  /** A signing key of that account. */
+  readonly signer: SigningKey;
+  /** Public nkey of the user; its seed never leaves the holder. */
+  readonly userKey: string;
+  /** Unix seconds. */
+  readonly expires: number;
+  /** Unix seconds; now, if not given. */
+  readonly issued?: number;
+  readonly limits: ConnectionLimits;
+  /** Replaces the holder in the broker's connection lists, so that this connection can be closed separately. */
+  readonly listedAs?: Principal | undefined;
+  /** Display name, shown in presence. */
+  readonly name?: string;
+  /** The grant's capabilities. They are stored as tags so that a renewal can request the same ones. */
+  readonly capabilities?: readonly string[];
+};
+
+export type MintedJwt = { readonly jwt: string; readonly permissions: Permissions };
+
+/** Mints a user JWT. Throws `resource-exhausted` if it is too large. */
+export async function mintUser<Name extends BuiltProfile>(request: MintRequest<Name>): Promise<MintedJwt> {
+  const name: string = request.profile;
+  if (!isBuilt(name)) {
+    throw new CotalError(ErrorCode.Unimplemented, `no credential can be minted as ${name}`, {
+      outcome: Outcome.NotExecuted,
+      next: "see docs/security/profiles.md for the available profiles",
+    });
+  }
+  const profile = PROFILES[request.profile];
+  if (!(profile.accounts as readonly Account[]).includes(request.account)) {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `the profile ${request.profile} has no grants in the ${request.account} account`,
+    );
+  }
+  if (!isPublicKey(USER_NKEY, request.userKey)) throw badRequest("the subject of a user JWT must be a public user key");
+  const permissions = permissionsOf(profileRows(request.profile, request.scope), request.account);
+  const { holder, inboxNonce, space } = request.scope;
+  const tags = [
+    `profile:${request.profile}`,
+    `space:${space}`,
+    `uid:${holder.uid}`,
+    `inbox:${inboxNonce}`,
+    ...("role" in request.scope && request.scope.role !== undefined ? [`role:${request.scope.role}`] : []),
+    ...(request.name === undefined ? [] : [`name:${Buffer.from(request.name).toString("hex")}`]),
+    ...(request.capabilities ?? []).map((capability) => `may:${capability}`),
+  ];
+  const jwt = signedJwt(
+    {
+      sub: request.userKey,
+      // The NATS JWT library's default. A broker in operator mode ignores it.
+      aud: "NATS",
+      name: dotForm(request.listedAs ?? holder.principal),
+      iat: request.issued ?? Math.floor(Date.now() / 1000),
+      exp: request.expires,
+      nats: {
+        ...permissionClaims(permissions, profile),
+        subs: request.limits.subs,
+        payload: request.limits.payload,
+        data: -1,
+        bearer_token: false,
+        issuer_account: request.accountKey,
+        tags,
+        type: "user",
+      },
+    },
+    request.signer,
+  );
+  const { scope } = request;
+  // The grant limit applies to agents, the only scope with `serves`. A JWT is longer than the grant that it contains,
+  // so most logins can skip measuring the grant.
+  if (jwt.length > MAX_GRANT_BYTES && "serves" in scope) checkGrantSize(scope);
+  checkJwtSize(jwt, permissions);
+  return { jwt, permissions };
+}
+
+/** Adds the NATS `resp` permission if the profile has one. A deny-all `pub` would block replies, so it is omitted. */
+function permissionClaims(permissions: Permissions, profile: { readonly replyWithinSeconds?: number }): object {
+  const { replyWithinSeconds: seconds } = profile;
+  if (seconds === undefined) return permissions;
+  const { pub, sub } = permissions;
+  return { ...(pub.allow.length === 0 ? {} : { pub }), sub, resp: { max: 1, ttl: seconds * 1_000_000_000 } };
+}
+
+/** A credential's claims, for display and addressing only. The broker enforces the permissions. */
+export type CredentialView = {
+  readonly principal: Principal;
+  readonly uid: string;
+  readonly inboxNonce: string;
+  readonly connId: string;
+  readonly space: string;
+  readonly profile: string;
+  readonly userKey: string;
+  readonly role?: string;
+  readonly name?: string;
+  readonly allowSubscribe: readonly string[];
+  readonly allowPublish: readonly string[];
+  /** The capabilities that a static credential was minted with. */
+  readonly capabilities: readonly string[];
+  /** Unix seconds; `undefined` if it does not expire. */
+  readonly expires?: number;
+};
+
+const Claims = z.looseObject({
+  sub: z.string(),
+  name: z.string(),
+  exp: z.number().optional(),
+  nats: z.looseObject({
+    tags: z.array(z.string()).optional(),
+    pub: z.looseObject({ allow: z.array(z.string()).optional() }).optional(),
+    sub: z.looseObject({ allow: z.array(z.string()).optional() }).optional(),
+  }),
+});
+
+function readClaims(jwt: string): z.infer<typeof Claims> {
+  try {
+    // The library's `decode` verifies signatures slowly, so it is only a fallback for JWTs that our verifier rejects.
+    const verified = verifiedClaims(Buffer.from(jwt), MAX_JWT_BYTES, ACCOUNT_NKEY);
+    return Claims.parse(verified.ok ? verified.claims : decode(jwt));
+  } catch (cause) {
+    throw invalidCredential("its JWT does not parse", cause);
+  }
+}
+
+/** The subjects that a user JWT may publish to. */
+export const publishSubjects = (jwt: string): readonly string[] => readClaims(jwt).nats.pub?.allow ?? [];
+
+/** Parses a Cotal user JWT. Throws `unauthenticated` for any other JWT. */
+export function readUserJwt(jwt: string): CredentialView {
+  const claims = readClaims(jwt);
+  const tags = claims.nats.tags ?? [];
+  const tagValues = (name: string) =>
+    tags.flatMap((tag) => (tag.startsWith(`${name}:`) ? [tag.slice(name.length + 1)] : []));
+  const tag = (name: string) => tagValues(name)[0];
+  const principal = parseDotForm(claims.name);
+  const uid = tag("uid");
+  const inboxNonce = tag("inbox");
+  const space = tag("space");
+  const profile = tag("profile");
+  if (!principal || !uid || !inboxNonce || !space || !profile)
+    throw invalidCredential("it does not identify a principal and a space");
+  const role = tag("role");
+  const name = tag("name");
+  const subjects = spaceSubjects(space);
+  return {
+    principal,
+    uid,
+    inboxNonce,
+    connId: connId(uid, inboxNonce),
+    space,
+    profile,
+    userKey: claims.sub,
+    ...(role === undefined ? {} : { role }),
+    ...(name === undefined ? {} : { name: Buffer.from(name, "hex").toString() }),
+    allowSubscribe:
+      claims.nats.sub?.allow?.includes(subjects.chatAll) === true
+        ? [">"]
+        : channelsUnder(claims.nats.sub?.allow, subjects.chatRead(">")),
+    allowPublish: channelsUnder(claims.nats.pub?.allow, subjects.chatGrant(principal, ">")),
+    capabilities: tagValues("may").filter(isCapability),
+    ...(claims.exp === undefined ? {} : { expires: claims.exp }),
+  };
+}
+
+/** Returns the channel patterns of the permitted subjects under `wildcard`, a subject that ends in `>`. */
+function channelsUnder(entries: readonly string[] | undefined, wildcard: string): string[] {
+  const prefix = wildcard.slice(0, -1);
+  return (entries ?? [])
+    .filter((entry) => entry.startsWith(prefix))
+    .map((entry) => entry.slice(prefix.length))
+    .filter(isChannelPattern);
+}
+
+function invalidCredential(reason: string, cause?: unknown): CotalError {
+  return new CotalError(ErrorCode.Unauthenticated, `not a Cotal credential: ${reason}`, {
+    outcome: Outcome.NotExecuted,
+    next: "ask the operator of the space for a credential (cotal mint)",
+    ...(cause === undefined ? {} : { cause }),
+  });
+}

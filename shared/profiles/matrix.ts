@@ -1,0 +1,461 @@
+/**
+ * The profile matrix: every credential profile of a space, in one table (§9). A row is one permission of a profile.
+ *
+ * Invariants
+ * 1. Default deny: a credential can do only what its rows allow. No profile allows everything.
+ * 2. A profile without an implementation is `unbuilt` and cannot be minted.
+ */
+import { type ObserverScope, membershipObserverRows, membershipRwRows } from "../messaging/permissions/feed.ts";
+import { credentialRequesterRows } from "../identity/permissions.ts";
+import { canonicalizerRows } from "../actions/permissions.ts";
+import { Account, type Row } from "../core/contract/permission-row.ts";
+import {
+  type AgentScope,
+  type HolderScope,
+  adminRows,
+  agentRows,
+  observerRows,
+  operatorRows,
+  probeRows,
+} from "./client-profiles.ts";
+import {
+  type ManagerCallerScope,
+  type SessionCallerScope,
+  type TransferWriterScope,
+  channelPurgerRows,
+  channelWriterRows,
+  deployerRows,
+  dmReaderRows,
+  managerCallerRows,
+  purgerRows,
+  sessionCallerRows,
+  transferWriterRows,
+} from "./view-profiles.ts";
+import {
+  type EvictorScope,
+  type ScannerScope,
+  type ServeScope,
+  type ServiceScope,
+  type TargetScope,
+  authCalloutRows,
+  authEdgeRows,
+  authLedgerRows,
+  authServerRows,
+  connectionEvictorRows,
+  deliveryReaderRows,
+  deliveryRows,
+  deprovisionerRows,
+  daemonBootstrapRows,
+  historyPurgerRows,
+  ledgerReaderRows,
+  ledgerRows,
+  ledgerScannerRows,
+  provisionerAdminRows,
+  provisionerRows,
+  registrarRows,
+  serviceRows,
+  storeUpgraderRows,
+  systemAdministratorRows,
+} from "./daemon-profiles.ts";
+import { trafficMonitorRows } from "../messaging/permissions/monitor.ts";
+
+import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
+import { stateWriterRows } from "../checkpoints/permissions.ts";
+import { runJournalRows, runPrunerRows, workflowRows } from "../workflows/permissions/host.ts";
+import { type ApplicationScope, servingCallerRows, servingRows } from "../serving/permissions.ts";
+import { supervisorRows } from "../agents/permissions/manager.ts";
+import {
+  type HandleHolderScope,
+  type SessionServerScope,
+  handleHolderRows,
+  sessionServerRows,
+  sessionWriterRows,
+} from "../delegation/permissions.ts";
+import {
+  type RemoteManagerScope,
+  controlManagerRows,
+  remoteManagerRows,
+} from "../agents/permissions/remote-manager.ts";
+import { type TransferBucketScope, transferCreatorRows, transferReaderRows } from "../agents/permissions/transfer.ts";
+
+const HOUR = 3600;
+const DAY = 24 * HOUR;
+
+/** Credential lifetimes in seconds, by use. */
+export const CredentialLifetime = {
+  OneShot: 300,
+  Service: 600,
+  Task: 6 * HOUR,
+  Static: 30 * DAY,
+  Host: DAY,
+} as const;
+
+/** An implemented profile. `Scope` is the input that its permissions depend on, such as the space and the holder. */
+type Built<Scope> = {
+  readonly state: "built";
+  readonly summary: string;
+  readonly accounts: readonly Account[];
+  /** The tests that probe permissions on a live broker treat untrusted profiles as hostile. */
+  readonly trusted: boolean;
+  readonly lifeSeconds: number;
+  /** Allows one reply to each received message, on any reply subject, within this time. */
+  readonly replyWithinSeconds?: number;
+  readonly rows: (scope: Scope) => Row[];
+};
+type Unbuilt = { readonly state: "unbuilt"; readonly summary: string };
+
+const { Front, Store, Auth, System } = Account;
+
+const built = <Scope>(profile: Omit<Built<Scope>, "state">): Built<Scope> => ({ state: "built", ...profile });
+/** Defines a view: a narrow, short-lived profile for an untrusted client (§9, §10). */
+const view = <Scope>(summary: string, rows: (scope: Scope) => Row[]): Built<Scope> =>
+  built({ summary, accounts: [Front], trusted: false, lifeSeconds: CredentialLifetime.OneShot, rows });
+const unbuilt = (summary: string): Unbuilt => ({ state: "unbuilt", summary });
+
+export const PROFILES = {
+  agent: built<AgentScope>({
+    summary: "posts and reads within its ACLs; consumes its inbox and its role's queue",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: agentRows,
+  }),
+  observer: built<HolderScope>({
+    summary: "reads all chat, history, presence and the channel registry; publishes nothing",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: observerRows,
+  }),
+  admin: built<HolderScope>({
+    summary: "an observer that also sees direct messages and anycast, live and past",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: adminRows,
+  }),
+  operator: built<HolderScope>({
+    summary: "administers the space: credentials, limits, channels and checks",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: operatorRows,
+  }),
+  "channel-writer": view<HolderScope>("edits channel settings and nothing else", channelWriterRows),
+  "channel-purger": view<HolderScope>("removes the history of one channel", channelPurgerRows),
+  purger: view<HolderScope>("removes history, of one channel or of all chat", purgerRows),
+  // A manifest is the space's desired configuration.
+  deployer: view<HolderScope>("compares a manifest with the space, and applies it", deployerRows),
+  "manager-caller": view<ManagerCallerScope>("calls one manager instance and nothing else", managerCallerRows),
+  // Here and in `session-writer`, a session is an attach session: a two-way stream with an agent (§13.6).
+  "session-caller": view<SessionCallerScope>("sends and receives in one session", sessionCallerRows),
+  "session-server": view<SessionServerScope>("serves one session", sessionServerRows),
+  "handle-holder": view<HandleHolderScope>("calls the commands that one capability handle lends", handleHolderRows),
+  "transfer-writer": view<TransferWriterScope>("uploads one transcript for transfer", transferWriterRows),
+  "dm-reader": view<HolderScope>("reads one direct-message inbox with its own durable and nothing else", dmReaderRows),
+  service: built<ServiceScope>({
+    summary: "serves the registered commands of one user-defined endpoint instance",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.Service,
+    rows: serviceRows,
+  }),
+  "remote-manager": built<RemoteManagerScope>({
+    summary: "runs one owner's agents on another machine, through the space's own managers",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: HOUR,
+    rows: remoteManagerRows,
+  }),
+  "control-manager": built<RemoteManagerScope>({
+    summary: "a remote manager that only reports its status and runs no agents",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: HOUR,
+    rows: controlManagerRows,
+  }),
+  probe: built<HolderScope>({
+    summary: "runs the space checks and nothing else",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: probeRows,
+  }),
+  provisioner: built<ServeScope>({
+    summary: "sets up the space, mints credentials, manages limits and settings",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: provisionerRows,
+  }),
+  "provisioner-desk": built<ServeScope>({
+    summary: "the provisioner's second connection, for administrative commands",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: provisionerAdminRows,
+  }),
+  canonicalizer: built<ServeScope>({
+    summary: "the provisioner's journal connections: decides on submissions and stores the results of goals",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: canonicalizerRows,
+  }),
+  ledger: built<HolderScope>({
+    summary: "writes the identity ledger: reservations, gates, heads, credential rows",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: ledgerRows,
+  }),
+  registrar: built<HolderScope>({
+    summary: "the provisioner, when it asks the auth service to record a daemon's credentials",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: registrarRows,
+  }),
+  "auth-callout": built<HolderScope>({
+    summary: "answers the broker's auth callout requests",
+    accounts: [Auth],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    replyWithinSeconds: 10,
+    rows: authCalloutRows,
+  }),
+  "auth-ledger": built<HolderScope>({
+    summary: "the auth service's ledger: actors, lifecycles, credentials, read ACLs, durables of new lifecycles",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: authLedgerRows,
+  }),
+  "ledger-reader": built<HolderScope>({
+    summary: "reads the ledger rows that decide a login",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: ledgerReaderRows,
+  }),
+  "ledger-scanner": built<ScannerScope>({
+    summary: "enumerates one store of the ledger for the authority plane, through one consumer",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: ledgerScannerRows,
+  }),
+  "auth-server": built<ServeScope>({
+    summary: "serves the commands of the actor ledger",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: authServerRows,
+  }),
+  // An activation creates an actor's lifecycle (§13.1).
+  "auth-edge": built<HolderScope>({
+    summary: "an auth service instance that requests activations from the authority plane",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: authEdgeRows,
+  }),
+  deprovisioner: built<TargetScope>({
+    summary: "deletes one retired lifecycle's resources by exact name",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: deprovisionerRows,
+  }),
+  "history-purger": built<HolderScope>({
+    summary: "carries out one purge of chat history",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: historyPurgerRows,
+  }),
+  "state-writer": built<HolderScope>({
+    summary: "the provisioner's connection for checkpoints, timers and endpoints' own records",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: stateWriterRows,
+  }),
+  // Writes the rows that record attach sessions.
+  "session-writer": built<HolderScope>({
+    summary: "lets the auth service open or close a session",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: sessionWriterRows,
+  }),
+  "store-upgrader": built<HolderScope>({
+    summary: "upgrades an earlier version's streams at startup",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: storeUpgraderRows,
+  }),
+  "backup-reader": built<HolderScope>({
+    summary: "reads the data for a backup; cannot write",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Task,
+    rows: backupReaderRows,
+  }),
+  "space-restorer": built<HolderScope>({
+    summary: "restores a backup into a space that is not yet served",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Task,
+    rows: spaceRestorerRows,
+  }),
+  "system-administrator": built<HolderScope>({
+    summary: "the trust program: adds accounts, revokes users, checks every server's limits",
+    accounts: [System],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: systemAdministratorRows,
+  }),
+  delivery: built<ServeScope>({
+    summary: "handles durable membership, channel copies, anycast and connection checks",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: deliveryRows,
+  }),
+  "delivery-reader": built<ServeScope>({
+    summary: "the delivery service's read-only connections, for mediated reads",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: deliveryReaderRows,
+  }),
+  "traffic-monitor": built<HolderScope>({
+    summary: "the delivery service's connections that find wildcard reply subjects and pulls without an expiry",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: trafficMonitorRows,
+  }),
+  supervisor: built<ServeScope>({
+    summary: "serves the manager's commands and requests identities for its agents",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: supervisorRows,
+  }),
+  workflow: built<ServeScope>({
+    summary: "serves the workflow commands, stores run records and reads what runs wait for",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: workflowRows,
+  }),
+  "run-journal": built<HolderScope & { readonly runId: string }>({
+    summary: "appends to the journal of one workflow run",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: runJournalRows,
+  }),
+  "transfer-creator": built<TransferBucketScope>({
+    summary: "creates one manager's transfer bucket",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: transferCreatorRows,
+  }),
+  "transfer-reader": built<TransferBucketScope>({
+    summary: "reads and removes the transcripts uploaded for one manager",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: transferReaderRows,
+  }),
+  "run-pruner": built<HolderScope>({
+    summary: "deletes finished workflow runs",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: runPrunerRows,
+  }),
+  serving: built<ServeScope>({
+    summary: "stores commands sent over HTTP and checks callers in the ledger",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: servingRows,
+  }),
+  "serving-caller": built<ApplicationScope>({
+    summary: "delivers commands sent over HTTP to one application",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: servingCallerRows,
+  }),
+  "daemon-entrant": built<HolderScope>({
+    summary: "a starting daemon, when it asks the ledger's writer to record its own credentials",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: daemonBootstrapRows,
+  }),
+  "credential-requester": built<HolderScope>({
+    summary: "lets a daemon without signing keys request its own short-lived credentials",
+    accounts: [Front],
+    trusted: true,
+    // It stands in for a signing key, so it must outlast any downtime. A key rotation replaces it.
+    lifeSeconds: 3650 * DAY,
+    rows: credentialRequesterRows,
+  }),
+  "connection-evictor": built<EvictorScope>({
+    summary: "lists the connections of one space and closes those of a revoked principal",
+    accounts: [System],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: connectionEvictorRows,
+  }),
+  "membership-rw": built<HolderScope>({
+    summary: "writes the membership feed from durable memberships and observed subscriptions",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: membershipRwRows,
+  }),
+  "membership-observer": built<ObserverScope>({
+    summary: "lists connections and subscriptions in one space's front account",
+    accounts: [System],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Static,
+    rows: membershipObserverRows,
+  }),
+  teardown: unbuilt("removes a whole space"),
+  issuer: unbuilt("reads the ledger for the exchange"),
+  "run-admitter": unbuilt("admits one workflow run"),
+  "retirement-requester": unbuilt("requests the retirement of one lifecycle"),
+  // These would finish or cancel "drained work": what is still queued for a retiring lifecycle (§13.1, §13.8). Each
+  // operation would get its own credential.
+  "commit-applier": unbuilt("commits the result of work that was accepted for a retiring actor"),
+  "pool-route-reconciler": unbuilt("finishes routing drained work to its pool"),
+  "effects-canceller": unbuilt("cancels effects of drained work"),
+  "pool-cleaner": unbuilt("settles a retired lifecycle's work in the named pools"),
+  "settlement-executor": unbuilt("settles expired and orphaned work items in one pool"),
+} as const satisfies Record<string, Built<never> | Unbuilt>;
+
+export type ProfileName = keyof typeof PROFILES;
+export type BuiltProfile = {
+  [Name in ProfileName]: (typeof PROFILES)[Name] extends Built<never> ? Name : never;
+}[ProfileName];
+export type ScopeOf<Name extends BuiltProfile> = Parameters<(typeof PROFILES)[Name]["rows"]>[0];
+
+/** Whether credentials can be minted for this profile. */
+export function isBuilt(name: string): name is BuiltProfile {
+  return Object.hasOwn(PROFILES, name) && PROFILES[name as ProfileName].state === "built";
+}
+
+/** Lists a profile's permissions for the credential holder that `scope` describes. */
+export function profileRows<Name extends BuiltProfile>(name: Name, scope: ScopeOf<Name>): Row[] {
+  const profile = PROFILES[name] as unknown as Built<ScopeOf<Name>>;
+  return profile.rows(scope);
+}

@@ -1,0 +1,334 @@
+/**
+ * Hosts a custom endpoint (§13.7): registers its contract, serves it and renews its credential.
+ *
+ * Invariants
+ * 1. Only a registered contract is served.
+ * 2. The serving key is generated here. Only its public half leaves the process.
+ * 3. On renewal, the new connection serves before the old one drains, so there is no gap.
+ * 4. The host stops if another process takes over the instance or its permission is revoked. Other renewal failures are
+ *    retried with backoff.
+ */
+import { randomBytes } from "node:crypto";
+import { backoffDelay } from "../../core/async/backoff.ts";
+import { pause, waitAtMost } from "../../core/async/wait.ts";
+import { type Session, type SessionOptions, connect } from "../index.ts";
+import { resolveTarget } from "../session/options.ts";
+import { resolveIdentity } from "../../identity/client/identity.ts";
+import { ProvisionerCommand } from "../../core/contract/command-names.ts";
+import { inboxPrefix } from "../../core/contract/broker-subjects.ts";
+import { type CotalError, ErrorCode, RETRY_AFTER, badRequest, toCotalError } from "../../core/contract/errors.ts";
+import { generateNonce } from "../../core/contract/principals.ts";
+import type { Contract } from "../../endpoints/contract/schema/contract.ts";
+import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
+import type { BodyTarget } from "../../endpoints/contract/wire/envelope.ts";
+import { type Caller, EndpointName } from "../../endpoints/contract/wire/grammar.ts";
+import { RegisterAnswer, type ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
+import { createExecutor } from "../../actions/server/executor.ts";
+import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
+import type { Guard } from "../../endpoints/server/handlers.ts";
+import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts";
+import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
+import { newKey } from "../../core/keys/keys.ts";
+import { type Incarnation, openIncarnation } from "./incarnation.ts";
+import { trustedView } from "./trusted-view.ts";
+import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
+import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
+import { type Emit, createEmit } from "./events.ts";
+import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
+import { handleCheck } from "./handle-check.ts";
+import { anchorsOf } from "../../delegation/client/anchors.ts";
+import type { ReceiptOptions } from "../../delegation/governed/context.ts";
+import { assertEnforceable, enforceTraits } from "../../delegation/governed/enforce.ts";
+import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
+import { type ApprovedService, type ServiceOptions, awaitApproval } from "./user-service.ts";
+
+/** What `hostEndpoint` serves, and its limits. */
+export type HostedEndpoint = ReceiptOptions & {
+  /** A reverse-DNS name that the operator has assigned to this actor's owner. */
+  readonly endpoint: string;
+  readonly clusters: readonly ClusterDeclaration[];
+  readonly handlers: HandlerTable;
+  /** Hosts it as a user-owned service, which needs its owner's approval instead of the `serve` capability. */
+  readonly service?: ServiceOptions;
+  /** An existing instance to take over once its previous process has stopped. By default a new one is created. */
+  readonly instanceId?: string;
+  /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
+  readonly publicDescriptor?: boolean;
+  /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
+  readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
+  /** Runs before every handler, with parsed arguments. Throw to reject the request. */
+  readonly guard?: Guard;
+  /** Maximum concurrent requests (default 256). */
+  readonly concurrency?: number;
+  /** Maximum concurrent requests from one caller (default 32). */
+  readonly perCaller?: number;
+  /** Maximum goals that run at once (default 256). Waiting goals do not count. */
+  readonly maxGoals?: number;
+  readonly onServed?: (event: ServedEvent) => void;
+  /**
+   * Reports background failures of registration, renewal and permission lookups. It also gets exceptions other than
+   * `CotalError`, whose text the caller does not get. Without it, those exceptions are printed to standard error.
+   */
+  readonly onTrouble?: (error: CotalError) => void;
+};
+
+/** A running instance of an endpoint, from `hostEndpoint`. */
+export type Host = {
+  /** The hosting actor's session, for sending messages and calling other endpoints. */
+  readonly session: Session;
+  readonly instanceId: string;
+  /** Rises each time that another process takes over the instance. */
+  readonly epoch: number;
+  /** The endpoint's durable timers and approval requests. */
+  readonly checkpoints: Checkpoints;
+  /** Reads and writes the records of a kind made with `defineRecord`. */
+  readonly records: <Spec, Status>(kind: RecordDeclaration<Spec, Status>) => Records<Spec, Status>;
+  readonly emit: Emit;
+  /** Resolves when the host stops: with the error that stopped it, or `undefined` after `drain`. */
+  readonly closed: Promise<CotalError | undefined>;
+  /** Stops accepting requests, finishes running ones, reports the instance as stopped and disconnects. */
+  readonly drain: () => Promise<void>;
+};
+
+/** Long enough for the provisioner to verify that a previous process has disconnected. */
+const REGISTER_MS = 25_000;
+const RENEW_MS = 5_000;
+/** How long registration waits for daemons that are still starting. */
+const STARTUP_WAIT_MS = 60_000;
+const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
+/** Renews at a random point between 45% and 55% of the credential's lifetime. */
+const RENEW_AT = { from: 0.45, spread: 0.1 } as const;
+const BACKOFF = { baseMs: 500, capMs: 15_000, jitter: 0.5 };
+
+/**
+ * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
+ * `hosted.service` is set.
+ */
+export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
+  const contract = compileUserContract(hosted.clusters);
+  assertEnforceable(contract, hosted);
+  await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
+  const session = await connect({ presence: false, ...options });
+  try {
+    return await registerAndServe(options, session, hosted, contract);
+  } catch (thrown) {
+    await session.close();
+    throw thrown;
+  }
+}
+
+async function registerAndServe(
+  options: SessionOptions,
+  session: Session,
+  hosted: HostedEndpoint,
+  contract: Contract,
+): Promise<Host> {
+  const { endpoint, receiptKey } = hosted;
+  const { space } = session.me;
+  if (receiptKey !== undefined) {
+    const check = () => checkReceiptKey(receiptKey, { space, endpoint }, anchorsOf(session).get);
+    await retryRegistration(check, hosted, options.signal);
+  }
+  const user = newKey("user");
+  const approve = () => awaitApproval(session, hosted, contract, options.signal);
+  const service = hosted.service && (await retryRegistration(approve, hosted, options.signal));
+  const register = service?.register ?? registerWithCapability(session);
+  const registration = {
+    endpoint,
+    userKey: user.publicKey,
+    clusterDigests: contract.clusterDigests,
+    artifacts: contract.artifacts.map(({ text }) => text),
+    ...(hosted.instanceId === undefined ? {} : { instanceId: hosted.instanceId }),
+  };
+  const registered = await retryRegistration(() => register(registration, REGISTER_MS), hosted, options.signal);
+  const { instanceId, epoch, registrationRevision } = registered;
+  const instance = { endpoint, instanceId, epoch };
+  const checkpoints = createCheckpoints({ call: session.call, ...instance });
+  const onFault = hosted.onTrouble ?? (() => undefined);
+  const callerErrorOf = hidingExceptions(hosted.onTrouble);
+  const stopping = new AbortController();
+  const governed = { ...hosted, session, checkpoints, stopping: stopping.signal };
+  const handlers = enforceTraits(governed, contract, hosted.handlers);
+  const signReceipt = receiptKey && receiptSigner(receiptKey, session, instance);
+  const executor = createExecutor({
+    ...hosted,
+    handlers,
+    callerErrorOf,
+    signReceipt,
+    space,
+    instanceId,
+    epoch,
+    contract,
+    checkpoints,
+    onFault,
+  });
+  const connectOptions = servingConnectOptions(options, session, instanceId);
+  let credential = registered.credential;
+  const open = (): Promise<Incarnation> => {
+    // An open space issues no credential, so there is also nothing to renew.
+    const { jwt, inboxNonce } = credential ?? { jwt: undefined, inboxNonce: generateNonce(randomBytes) };
+    const authenticator = jwt === undefined ? connectOptions.openAuthenticator : { jwt: () => jwt, sign: user.sign };
+    return openIncarnation({
+      connectOptions: {
+        ...connectOptions.target,
+        inboxPrefix: inboxPrefix(instanceId, inboxNonce),
+        ...(authenticator === undefined ? {} : { authenticator }),
+      },
+      serve: {
+        space,
+        endpoint,
+        instanceId,
+        epoch,
+        contract,
+        handlers,
+        callerErrorOf,
+        registrationRevision: () => registrationRevision,
+        publicDescriptor: hosted.publicDescriptor ?? false,
+        checkHandle: handleCheck(session.call, instanceId),
+        view: trustedView({ call: session.call, endpoint, contract, ...faultHandler(hosted) }),
+        ...(hosted.checkTarget === undefined ? {} : { checkTarget: hosted.checkTarget }),
+        ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),
+        ...service?.checks,
+        concurrency: hosted.concurrency ?? DEFAULTS.concurrency,
+        perCaller: hosted.perCaller ?? DEFAULTS.perCaller,
+        onServed: hosted.onServed ?? (() => undefined),
+        now: () => performance.now(),
+      },
+    });
+  };
+  const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
+
+  let current = await open();
+  const attached = executor?.attach(current.connection.nc);
+  // Attaching creates the queues of pools, which must exist even if this instance stops at once.
+  if ([...contract.commands.values()].some(({ document }) => document.pool !== undefined)) await attached;
+  current.report(status("ready"));
+  let finish: (cause: CotalError | undefined) => void = () => undefined;
+  const closed = new Promise<CotalError | undefined>((resolve) => {
+    finish = resolve;
+  });
+  let shutdown: Promise<void> | undefined;
+  const stop = (cause: CotalError | undefined, reportStopped: boolean): Promise<void> =>
+    (shutdown ??= (async () => {
+      stopping.abort();
+      await executor?.stop();
+      await current.end(reportStopped ? status("stopped") : undefined).catch(() => undefined);
+      checkpoints.close();
+      await session.close();
+      await activeTracer()?.flush();
+      finish(cause);
+    })());
+
+  const renew = async (): Promise<void> => {
+    const answer = await register({ endpoint, instanceId, epoch, userKey: user.publicKey }, RENEW_MS);
+    credential = answer.credential;
+    const previous = current;
+    const next = await open();
+    if (stopping.signal.aborted) return next.end();
+    current = next;
+    current.report(status("ready"));
+    await executor?.attach(current.connection.nc);
+    await previous.end();
+  };
+  const renewUntilStopped = async (): Promise<void> => {
+    let retries = 0;
+    let wait = credential === undefined ? undefined : renewalDelayMs(credential);
+    while (wait !== undefined && !stopping.signal.aborted) {
+      // The connection closes if the broker keeps rejecting it. A renewal then either helps or reports the reason.
+      if (retries === 0) await waitAtMost(current.connection.closed, wait);
+      else await pause(wait, stopping.signal);
+      if (stopping.signal.aborted) return;
+      try {
+        await renew();
+        retries = 0;
+        wait = credential === undefined ? undefined : renewalDelayMs(credential);
+      } catch (thrown) {
+        const error = toCotalError(thrown);
+        hosted.onTrouble?.(error);
+        if (isFatal(error)) {
+          await stop(error, false);
+          return;
+        }
+        wait = backoffDelay(BACKOFF, retries++);
+      }
+    }
+  };
+  void renewUntilStopped();
+  void session.closed.then((error) => stop(error, false));
+  return {
+    session,
+    instanceId,
+    epoch,
+    checkpoints,
+    records: (kind) => openRecords(session.call, instance, hosted.clusters, kind),
+    emit: createEmit({
+      space,
+      instance,
+      clusters: hosted.clusters,
+      nc: () => current.connection.nc,
+      stopping: stopping.signal,
+    }),
+    closed,
+    drain: () => stop(undefined, true),
+  };
+}
+
+function registerWithCapability({ call }: Session): ApprovedService["register"] {
+  return async (args, deadlineMs) =>
+    RegisterAnswer.parse(
+      (await call(EndpointName.Provisioner, ProvisionerCommand.Register, args, { deadlineMs })).data,
+    );
+}
+
+/**
+ * Retries while the provisioner returns a retry-after hint (the previous process is still connected, or a rate limit
+ * applies), and for a limited time while it is unavailable. Retries use the same key, so they are idempotent.
+ */
+async function retryRegistration<T>(
+  run: () => Promise<T>,
+  { onTrouble }: HostedEndpoint,
+  signal?: AbortSignal,
+): Promise<T> {
+  const startedAt = performance.now();
+  for (;;) {
+    try {
+      return await run();
+    } catch (thrown) {
+      const error = toCotalError(thrown);
+      const wait =
+        error.details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"] ?? startupRetryDelay(error, startedAt);
+      if (typeof wait !== "number" || signal?.aborted === true) throw error;
+      onTrouble?.(error);
+      await pause(wait + Math.random() * BACKOFF.baseMs, signal);
+    }
+  }
+}
+
+function startupRetryDelay({ code }: CotalError, startedAt: number): number | undefined {
+  const transient = code === ErrorCode.Unavailable || code === ErrorCode.DeadlineExceeded;
+  return transient && performance.now() - startedAt < STARTUP_WAIT_MS ? BACKOFF.baseMs : undefined;
+}
+
+/** True if another process has taken over the instance, or the permission to serve was revoked. */
+function isFatal({ code }: CotalError): boolean {
+  return code === ErrorCode.Expired || code === ErrorCode.NotFound || code === ErrorCode.PermissionDenied;
+}
+
+function renewalDelayMs({ expires }: ServeCredential): number {
+  const remainingMs = Math.max(0, expires * 1000 - Date.now());
+  return remainingMs * (RENEW_AT.from + Math.random() * RENEW_AT.spread);
+}
+
+function faultHandler({ onTrouble }: HostedEndpoint) {
+  return onTrouble === undefined ? {} : { onFault: onTrouble };
+}
+
+/** Reuses the session's servers and TLS options and, in an open space, its authenticator. */
+function servingConnectOptions(options: SessionOptions, { me }: Session, instanceId: string) {
+  const { servers, tls, identity } = resolveTarget(options);
+  const { credentials } = identity;
+  if (me.mode === "open" && credentials.kind !== "open") throw badRequest("an open space does not accept credentials");
+  const openAuthenticator =
+    credentials.kind === "open" ? resolveIdentity({ ...identity, credentials }, randomBytes).authenticator : undefined;
+  return { openAuthenticator, target: { servers, name: instanceId, ...(tls === undefined ? {} : { tls }) } };
+}

@@ -1,0 +1,103 @@
+/** The parts of hosting that differ for a user-owned service: its approval, its registration and its callers (§13.1). */
+import { pollInterval } from "../../core/async/timings.ts";
+import { pause } from "../../core/async/wait.ts";
+import { retryTransient } from "../../endpoints/client/transient.ts";
+import type { Session } from "../session/types.ts";
+import { callService } from "../../user-services/client.ts";
+import { RegisterAnswer } from "../../spaces/contract/provisioner-shapes.ts";
+import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../core/contract/errors.ts";
+import type { Contract } from "../../endpoints/contract/schema/contract.ts";
+import { ServiceStatus, ServiceView, isApproved } from "../../user-services/contract.ts";
+import type { Guard } from "../../endpoints/server/handlers.ts";
+import { type ViewOf, trustedView } from "./trusted-view.ts";
+
+/** The `service` option of `hostEndpoint`. */
+export type ServiceOptions = {
+  /** The instance's name (default: `default`). A process replaces any running one that has the same name. */
+  readonly name?: string;
+  /** Called if the service has to wait for its owner. `approval` is the id for `cotal approve`. */
+  readonly onProposal?: (proposal: ServiceStatus) => void;
+};
+
+type Hosted = {
+  readonly endpoint: string;
+  readonly service?: ServiceOptions;
+  readonly instanceId?: string;
+  readonly guard?: Guard;
+  readonly onTrouble?: (error: CotalError) => void;
+};
+
+export type ApprovedService = {
+  readonly register: (request: object, deadlineMs: number) => Promise<RegisterAnswer>;
+  /** `view` looks up which commands a caller may use, and `guard` rejects a call to any other. */
+  readonly checks: { readonly view: ViewOf; readonly guard: Guard };
+};
+
+const POLL_MS = pollInterval(1000);
+const LOOKUP_MS = 10_000;
+
+/** Proposes the service unless it is approved already, and waits for the answer. Safe to repeat. */
+export async function awaitApproval(
+  session: Session,
+  hosted: Hosted,
+  contract: Contract,
+  signal: AbortSignal | undefined,
+): Promise<ApprovedService> {
+  const { endpoint, service: { name = "default", onProposal } = {} } = hosted;
+  if (hosted.instanceId !== undefined) throw badRequest("a service cannot choose its instanceId", "set service.name");
+  const ask = async (args: object) => ServiceStatus.parse((await callService(session.call, args)).services?.[0]);
+  const artifacts = contract.artifacts.map(({ text }) => text);
+  let status = await ask({ op: "propose", endpoint, name, clusterDigests: contract.clusterDigests, artifacts });
+  const { instanceId } = status;
+  if (status.state === "proposed") onProposal?.(status);
+  const closing = new AbortController();
+  void session.closed.then(() => closing.abort());
+  while (status.state === "proposed") {
+    await pause(POLL_MS, signal);
+    status = await retryTransient(async () => {
+      if (signal?.aborted) throw notExecuted(ErrorCode.Cancelled, `stopped waiting for the approval of ${endpoint}`);
+      return ask({ op: "status", instanceId });
+    }, closing.signal);
+  }
+  if (!isApproved(status)) {
+    const message = `the proposal for ${endpoint} is ${status.state}${status.note ? `: ${status.note}` : ""}`;
+    throw notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");
+  }
+  return {
+    register: async (request, deadlineMs) =>
+      RegisterAnswer.parse(
+        (await callService(session.call, { op: "register", instanceId, request }, deadlineMs)).registration,
+      ),
+    checks: callerChecks(session, hosted, contract, instanceId),
+  };
+}
+
+/** A caller keeps its broker permissions until it reconnects, so each call is checked against the current policy. */
+function callerChecks(
+  { call }: Session,
+  hosted: Hosted,
+  contract: Contract,
+  instanceId: string,
+): ApprovedService["checks"] {
+  const { endpoint, onTrouble: onFault = () => undefined } = hosted;
+  const view = trustedView({
+    call,
+    endpoint,
+    contract,
+    onFault,
+    read: async (caller) =>
+      ServiceView.parse((await callService(call, { op: "view", instanceId, caller }, LOOKUP_MS)).view),
+  });
+  const guard: Guard = async (command, args, context) => {
+    const current = await view(context.caller);
+    if (current === undefined) {
+      throw notExecuted(ErrorCode.Unavailable, `${endpoint} cannot check your permissions`, "try again shortly");
+    }
+    if (!current.admits(command, undefined)) {
+      const next = `ask its owner to run cotal service allow ${endpoint} ${context.from}`;
+      throw notExecuted(ErrorCode.PermissionDenied, `you may not call ${endpoint} ${command}`, next);
+    }
+    await hosted.guard?.(command, args, context);
+  };
+  return { view, guard };
+}

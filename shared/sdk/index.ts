@@ -1,0 +1,86 @@
+/**
+ * The Cotal SDK. Call `connect` to open an agent's session in a space.
+ *
+ * ```ts
+ * const session = await connect({ servers: ["127.0.0.1:4222"], credentials: { kind: "static", file: "alice.creds" } });
+ * await session.join("general");
+ * await session.send("general", "hello");
+ * for await (const item of session.inbox()) console.log(item.kind, item.from.id, item.text);
+ * ```
+ *
+ * Every failure is a `CotalError`. Its `code` classifies the failure, `outcome` says whether the operation took
+ * effect, and `next` suggests what to do.
+ */
+export { connect } from "./session/session.ts";
+export type {
+  Asked,
+  AskedRequest,
+  HistoryOptions,
+  ListenOptions,
+  Me,
+  OwnMessage,
+  Pending,
+  Proofs,
+  Sent,
+  Session,
+  Trace,
+  Waiting,
+} from "./session/types.ts";
+export { DEFAULT_LIMITS, type Limits, type SessionOptions } from "./session/options.ts";
+export type {
+  AgentCredentials,
+  BearerCredentials,
+  Credentials,
+  LocalCredentials,
+  SessionCredentials,
+  UserCredentials,
+} from "../identity/client/identity.ts";
+export { type ChatSession, type ChatSessionOptions, openChatSession } from "../identity/client/chat-session.ts";
+export { type DmReader, type DmReaderOptions, openDmReader } from "../messaging/client/inbox/dm-reader.ts";
+export { type DirectMessagePage, readDirectMessages } from "../messaging/client/inbox/dm-history.ts";
+export { managedAgent } from "../identity/client/managed-agent.ts";
+export type { ExchangeAt } from "../identity/client/exchange.ts";
+export type { AgentView, AskedView } from "../identity/contract/exchange.ts";
+export type { Content, MessageOptions } from "../messaging/client/publish/compose.ts";
+export { type Audience, AudienceReason, type Destination } from "../messaging/contract/recipients-shapes.ts";
+export { describeAudience } from "../messaging/client/publish/audience.ts";
+export { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
+export { resolveRecipient } from "../messaging/client/publish/recipient.ts";
+export type { AskItem, ChatItem, DmItem, InboxItem, Notice } from "../messaging/client/inbox/item.ts";
+export type { Handler, Handling, Inbox } from "../messaging/client/inbox/inbox.ts";
+export type { Reach } from "../messaging/client/channels/reach.ts";
+export type { JoinOptions, Joined, Replayed } from "../messaging/client/channels/channel-state.ts";
+export type { SessionEvent, SessionStats } from "../messaging/client/events.ts";
+export type { CardOptions, PresenceChange } from "../messaging/client/presence/presence.ts";
+export type { RosterChange, RosterWatch } from "../messaging/client/presence/roster.ts";
+export {
+  type ChannelMembers,
+  type ChannelReached,
+  readChannelMembers,
+  readChannelReached,
+} from "../messaging/client/channels/members.ts";
+export { type Approval, type Approvals, approvalId, approvalsOf } from "../checkpoints/client/approvals.ts";
+export type { Checkpoint } from "../checkpoints/contract/shapes.ts";
+export { type WatchOptions, watchEvents, watchRecords } from "../endpoints/client/watch.ts";
+export type { EndpointRecord, RecordChange, WatchedEvent } from "../endpoints/contract/records.ts";
+export type { Call, CallResult } from "../endpoints/client/caller.ts";
+export type { Goal, GoalFilter, GoalResumption, Goals, SubmitOptions } from "../actions/client/types.ts";
+export type { GoalEvent, GoalStatus } from "../actions/contract/goal-shapes.ts";
+export type { CallTarget } from "../endpoints/client/call-target.ts";
+export type {
+  CommandOptions,
+  EndpointClient,
+  RepeatOptions,
+  ScatterOptions,
+} from "../endpoints/client/endpoint-client.ts";
+export type { Expected, InstanceAnswer, Scattered } from "../endpoints/client/scatter.ts";
+export type { ReconnectPolicy } from "../core/broker/connection/connect.ts";
+export { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
+export { Plane } from "../core/contract/subjects.ts";
+export { parseJoinLink, formatJoinLink, type JoinLink } from "../identity/contract/join-link.ts";
+export { type Part, text, verifyArtifact } from "../messaging/contract/parts.ts";
+export type { RosterEntry } from "../messaging/contract/presence.ts";
+export type { AnycastStatus } from "../messaging/contract/anycast.ts";
+export type { TakeCause } from "../messaging/client/tasks/take-causes.ts";
+export type { LivenessGrade } from "../messaging/contract/liveness.ts";
+export type { SpaceSettings } from "../core/contract/space-settings.ts";

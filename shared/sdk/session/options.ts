@@ -1,0 +1,142 @@
+/** Options for `connect`, and their defaults. */
+import type { ReconnectPolicy } from "../../core/broker/connection/connect.ts";
+import type { TlsOptions } from "@nats-io/transport-node";
+import { timerDelay } from "../../core/async/wait.ts";
+import { badRequest } from "../../core/contract/errors.ts";
+import { HEARTBEAT_MS } from "../../messaging/contract/presence.ts";
+import { type JoinLink, parseJoinLink } from "../../identity/contract/join-link.ts";
+import type { SessionEvent } from "../../messaging/client/events.ts";
+import type { IdentityOptions, SessionCredentials } from "../../identity/client/identity.ts";
+import type { CardOptions } from "../../messaging/client/presence/presence.ts";
+
+/** Session limits and timeouts. Times are in milliseconds. See `DEFAULT_LIMITS` for the defaults. */
+export type Limits = {
+  /** How long a send waits for the broker's acknowledgement. */
+  readonly publishTimeoutMs: number;
+  /** Maximum sends awaiting acknowledgement. Further sends fail with `resource-exhausted`. */
+  readonly maxPending: number;
+  /** Maximum total size of the sends awaiting acknowledgement. */
+  readonly maxPendingBytes: number;
+  /** Maximum direct messages fetched but not yet handled. The rest wait at the broker. */
+  readonly held: number;
+  /** Maximum role requests fetched but not yet handled. Keep it low: other holders cannot get these requests. */
+  readonly roleHeld: number;
+  /** Maximum outstanding pull requests, each for one message. */
+  readonly pulls: number;
+  /** Expiry of a pull request. A lost pull is detected two seconds after it expires. */
+  readonly pullExpiresMs: number;
+  /** The ack wait that the session assumes for its consumers (§8). It does not change the broker's setting. */
+  readonly ackWaitMs: number;
+  /** Maximum buffered live channel messages. When the buffer is full, the oldest are dropped. */
+  readonly liveCapacity: number;
+  /** Timeout for reads such as history, roster and channels. */
+  readonly readTimeoutMs: number;
+  /** Timeout for claiming a role request from the delivery service. */
+  readonly takeTimeoutMs: number;
+  /** Interval between presence updates. */
+  readonly heartbeatMs: number;
+  /** Timeout for `session.liveness`. */
+  readonly probeTimeoutMs: number;
+};
+
+/** The defaults of the `limits` option of `connect`. */
+export const DEFAULT_LIMITS: Limits = {
+  publishTimeoutMs: 5000,
+  maxPending: 4096,
+  maxPendingBytes: 64 * 1024 * 1024,
+  held: 192,
+  roleHeld: 1,
+  pulls: 48,
+  pullExpiresMs: 2000,
+  ackWaitMs: 60_000,
+  liveCapacity: 10_000,
+  readTimeoutMs: 5000,
+  takeTimeoutMs: 2000,
+  heartbeatMs: HEARTBEAT_MS,
+  probeTimeoutMs: 2000,
+};
+
+/** Applies the defaults, and caps each time at the longest that a timer supports. */
+export function resolveLimits(overrides: Partial<Limits> = {}): Limits {
+  const limits = { ...DEFAULT_LIMITS, ...overrides };
+  for (const name of Object.keys(limits) as (keyof Limits)[]) {
+    if (name.endsWith("Ms")) limits[name] = timerDelay(limits[name]);
+  }
+  return limits;
+}
+
+/** Options for `connect`. Give either `servers` or `link`. */
+export type SessionOptions = {
+  /** Broker addresses as `host:port`. One is enough to discover the rest of a cluster. */
+  readonly servers?: readonly string[];
+  /** A join link (§10) in place of `servers` and `space`. */
+  readonly link?: string;
+  /** Default: the space of the link or credentials, or `main` for an open space. */
+  readonly space?: string;
+  readonly credentials: SessionCredentials;
+  /** The expected identity, as `owner.actor`. `connect` fails if the credentials belong to someone else. */
+  readonly principal?: string;
+  /** Display name: one line, at most 128 characters. */
+  readonly name?: string;
+  /** The role whose requests this session receives. It must be a single subject token (§3). */
+  readonly role?: string;
+  /** Describes this agent to its peers in the roster. */
+  readonly card?: CardOptions;
+  /** Whether the inbox includes your own channel posts. `history` always does. Default: false. */
+  readonly ownPosts?: boolean;
+  /** Whether to appear in the roster. Default: true. */
+  readonly presence?: boolean;
+  /** Stays out of the roster until the first `setPresence`, for an actor that needs time to start. Default: false. */
+  readonly deferPresence?: boolean;
+  /** Default: retry forever with exponential backoff. */
+  readonly reconnect?: ReconnectPolicy;
+  readonly tls?: TlsOptions;
+  /** Receives every session event, including those emitted before `connect` resolves. */
+  readonly onEvent?: (event: SessionEvent) => void;
+  readonly limits?: Partial<Limits>;
+  /** Cancels the wait for the first connection. */
+  readonly signal?: AbortSignal;
+};
+
+/** Connection settings resolved from the options and the join link. */
+export type Target = {
+  readonly servers: readonly string[];
+  readonly tls: TlsOptions | undefined;
+  readonly identity: IdentityOptions;
+  readonly channels: readonly string[];
+};
+
+export function resolveTarget(options: SessionOptions): Target {
+  const link = options.link === undefined ? undefined : parseJoinLink(options.link);
+  const servers = link === undefined ? options.servers : [link.server];
+  if (servers === undefined || servers.length === 0) {
+    throw badRequest("no server was given", 'pass servers: ["host:4222"], or a join link');
+  }
+  if (link !== undefined && options.servers !== undefined) {
+    throw badRequest("the servers and link options cannot be used together", "omit one of them");
+  }
+  const tls = options.tls ?? (link?.tls === true ? {} : undefined);
+  const space = options.space ?? link?.space;
+  return {
+    servers,
+    tls,
+    channels: link?.channels ?? [],
+    identity: {
+      credentials: withSecret(options.credentials, link),
+      ...(space === undefined ? {} : { space }),
+      ...(options.principal === undefined ? {} : { principal: options.principal }),
+      ...(options.name === undefined ? {} : { name: options.name }),
+      ...(options.role === undefined ? {} : { role: options.role }),
+    },
+  };
+}
+
+/** A link's token or password can be combined only with open credentials (§10). */
+function withSecret(credentials: SessionCredentials, link: JoinLink | undefined): SessionCredentials {
+  if (link?.secret === undefined) return credentials;
+  if (credentials.kind === "open") return { ...credentials, secret: link.secret };
+  throw badRequest(
+    "a join link with a secret cannot be combined with a credential",
+    "remove the secret from the link, or use open credentials",
+  );
+}

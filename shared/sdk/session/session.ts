@@ -1,0 +1,369 @@
+/**
+ * Assembles a session: one identity on one connection to one space.
+ *
+ * Invariants
+ * 1. Input is validated locally, where possible, before connecting or publishing.
+ * 2. `closed` reports why the session ended. The application must watch it.
+ * 3. A reconnect is visible only as delay and events. Pending sends are resent, pulls and subscriptions are renewed,
+ *    and roster watches are marked stale until then.
+ */
+import { type Connection, type ConnectionStatus, openConnection } from "../../core/broker/connection/connect.ts";
+import type { CotalError } from "../../core/contract/errors.ts";
+import { type Principal, dotForm } from "../../core/contract/principals.ts";
+import { DEFAULT_LIMITS as SPACE_LIMITS } from "../../core/contract/space-settings.ts";
+import { Plane, spaceSubjects } from "../../core/contract/subjects.ts";
+import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
+import type { RosterEntry } from "../../messaging/contract/presence.ts";
+import { createSentRequests } from "../../messaging/client/tasks/sent-requests.ts";
+import { callOn } from "../../endpoints/client/caller.ts";
+import { createChannels } from "../../messaging/client/channels/channels.ts";
+import { type Outgoing, createComposer } from "../../messaging/client/publish/compose.ts";
+import { watchDenials } from "../../core/broker/connection/denials.ts";
+import { type Events, createEvents } from "../../messaging/client/events.ts";
+import { createInFlightMessages } from "../../messaging/client/inbox/in-flight.ts";
+import { historyItems } from "../../messaging/client/channels/history-items.ts";
+import { type Identity, identityConnectOptions } from "../../identity/client/identity.ts";
+import { createReaders } from "../../messaging/client/inbox/inbox.ts";
+import type { InboxItem } from "../../messaging/client/inbox/item.ts";
+import { createInboxConsumers } from "../../messaging/client/inbox/consumers.ts";
+import { createMemberships } from "../../messaging/client/channels/memberships.ts";
+import { createMailbox } from "../../messaging/client/inbox/mailbox.ts";
+import { type Limits, type SessionOptions, resolveLimits, resolveTarget } from "./options.ts";
+import { createPresence } from "../../messaging/client/presence/presence.ts";
+import { probePlane } from "../../messaging/client/presence/liveness-probe.ts";
+import { createDeliveryStatus } from "../../messaging/client/publish/delivery-status.ts";
+import { createAudienceCache } from "../../messaging/client/publish/audience.ts";
+import { resolveName } from "../../messaging/client/publish/recipient.ts";
+import { createPublisher } from "../../messaging/client/publish/publisher.ts";
+import { pooledRandom } from "../../core/random.ts";
+import { createEndpointClient } from "../../endpoints/client/endpoint-client.ts";
+import { createSessionGoals } from "../../actions/client/session-goals.ts";
+import { createTransport } from "../../endpoints/client/transport.ts";
+import { reachOf } from "../../messaging/client/channels/reach.ts";
+import { createReads } from "../../messaging/client/reads.ts";
+import { type OwnedWatch, readRoster, watchRoster } from "../../messaging/client/presence/roster.ts";
+import { createSeen } from "../../messaging/client/inbox/seen.ts";
+import { createDeliveryOutageCheck } from "../../messaging/client/tasks/delivery-availability.ts";
+import type { Sent, Session, Waiting } from "./types.ts";
+import { createHandledReporter } from "../../messaging/client/inbox/handled-reporter.ts";
+import { isOptionalDenial } from "./optional-requests.ts";
+import { shutDown } from "../../messaging/client/shutdown.ts";
+import { openIdentity } from "../../identity/client/user-identity.ts";
+import { rememberBroker } from "../../delegation/client/broker-address.ts";
+
+/**
+ * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.
+ *
+ * By default it keeps retrying while the broker is unreachable; use `signal` or `reconnect` to limit the wait. Call
+ * `drain` or `close` when you are done.
+ */
+export async function connect(options: SessionOptions): Promise<Session> {
+  const random = pooledRandom();
+  const target = resolveTarget(options);
+  const limits: Limits = resolveLimits(options.limits);
+  const events = createEvents(options.onEvent);
+  let handleStatus: ((status: ConnectionStatus) => void) | undefined;
+  const connectOptions = {
+    reconnect: options.reconnect ?? ({ kind: "endless" } as const),
+    onStatus: (status: ConnectionStatus) => {
+      emitStatus(events, status);
+      handleStatus?.(status);
+    },
+    ...(options.signal === undefined ? {} : { signal: options.signal }),
+  };
+  const identity = await openIdentity(target.identity, random, connectOptions);
+  const connection = await openConnection({
+    servers: target.servers,
+    ...identityConnectOptions(identity),
+    ...connectOptions,
+    ...(target.tls === undefined ? {} : { tls: target.tls }),
+  });
+  try {
+    const built = buildSession({ connection, identity, limits, events, options, random, channels: target.channels });
+    handleStatus = built.handleStatus;
+    // For features that open a second connection to the same broker.
+    rememberBroker(built.session, { servers: target.servers, ...(target.tls && { tls: target.tls }) });
+    return built.session;
+  } catch (thrown) {
+    await connection.close();
+    throw thrown;
+  }
+}
+
+type SessionDeps = {
+  readonly connection: Connection;
+  readonly identity: Identity;
+  readonly limits: Limits;
+  readonly events: Events;
+  readonly options: SessionOptions;
+  readonly random: ReturnType<typeof pooledRandom>;
+  readonly channels: readonly string[];
+};
+
+function buildSession(deps: SessionDeps): {
+  readonly session: Session;
+  readonly handleStatus: (status: ConnectionStatus) => void;
+} {
+  const { connection, identity, limits, events, options, random } = deps;
+  const { nc, isUp } = connection;
+  const { space, principal } = identity;
+  // Keep credentials out of the public `me` object.
+  const { authenticator: _, credentialProvider: __, connectionName: ___, ...me } = identity;
+  const clock = (): number => performance.now();
+  // Matches the broker's asynchronous permission violations to the operations that caused them.
+  const denials = watchDenials(nc);
+  const publisher = createPublisher({
+    nc,
+    denials,
+    random,
+    isUp,
+    inboxPrefix: identity.inboxPrefix,
+    // The broker does not enforce the per-agent payload limit on signed-in users, so apply it here. History could not
+    // return a larger message.
+    maxPayload: () => Math.min(connection.maxPayload, SPACE_LIMITS.agent.payload),
+    timeoutMs: limits.publishTimeoutMs,
+    maxPending: limits.maxPending,
+    maxPendingBytes: limits.maxPendingBytes,
+    now: clock,
+  });
+  const caller = { principal, uid: identity.uid };
+  const transport = createTransport({
+    nc,
+    space,
+    caller,
+    denials,
+    random,
+    name: identity.name,
+    inboxPrefix: identity.inboxPrefix,
+  });
+  const call = callOn(transport);
+  const reads = createReads(call, limits.readTimeoutMs);
+  const goals = createSessionGoals({ nc, transport, caller, name: identity.name }, call);
+  const compose = createComposer(identity, random, Date.now);
+  // `seen` drops duplicate messages. `handled` reports posts received live, so that their stored copies can be skipped.
+  const seen = createSeen();
+  const handled = createHandledReporter(nc, spaceSubjects(space).handled(principal, identity.uid), denials);
+  const inFlight = createInFlightMessages(seen, handled.add);
+  const mailbox = createMailbox<InboxItem>({
+    liveCapacity: limits.liveCapacity,
+    onDropped: (item) => {
+      events.dropped();
+      // Release it so that its durable copy, if there is one, is delivered instead.
+      item.nak(0);
+    },
+  });
+  const readers = createReaders(mailbox, events);
+  // The sender whose posts are left out of the inbox.
+  const hidden = options.ownPosts === true ? undefined : identity.id;
+  const channels = createChannels({
+    nc,
+    space,
+    reads,
+    events,
+    inFlight,
+    mailbox,
+    hidden,
+    mode: identity.mode,
+    memberships: identity.mode === "open" ? undefined : createMemberships(call, limits.readTimeoutMs),
+    bufferCapacity: limits.liveCapacity,
+    now: Date.now,
+  });
+  const presence = createPresence({
+    identity,
+    publisher,
+    events,
+    card: options.card ?? {},
+    heartbeatMs: limits.heartbeatMs,
+    now: Date.now,
+  });
+  let isPresent = options.presence !== false && options.deferPresence !== true;
+  const daemons = async () => (await reads.space()).settings.daemons;
+  const consumers = createInboxConsumers({
+    nc,
+    identity,
+    limits,
+    events,
+    seen,
+    inFlight,
+    hidden,
+    mailbox,
+    isUp,
+    random,
+    denials,
+    call,
+    daemons,
+    now: clock,
+  });
+  const liveness = (plane: Plane): Promise<LivenessGrade> =>
+    probePlane({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, plane);
+  const isDeliveryDown = createDeliveryOutageCheck(() => liveness(Plane.Delivery), clock);
+  const audiences = createAudienceCache(call, clock);
+  const watches = new Set<OwnedWatch>();
+
+  const publish = async (outgoing: Outgoing): Promise<Sent> => {
+    try {
+      const { subject, stream, payload, id: msgId } = outgoing;
+      const stored = publisher.publish({ subject, stream, payload, msgId });
+      const audience = audiences.forSend(outgoing.destination);
+      const receipt = await stored;
+      events.count("published");
+      return { id: outgoing.id, kind: outgoing.kind, ...receipt, audience: await audience };
+    } catch (thrown) {
+      events.count("publishFailed");
+      throw thrown;
+    }
+  };
+  const roster = (): Promise<RosterEntry[]> => readRoster(reads, events, Date.now);
+  const resolve = (who: string): Promise<Principal> =>
+    resolveName({ call, roster, owner: principal.owner, deadlineMs: limits.readTimeoutMs }, who);
+
+  let draining: Promise<void> | undefined;
+  const stopComponents = (): void => {
+    handled.flush();
+    consumers.close();
+    for (const reader of consumers.readers()) reader.stop();
+    for (const watch of watches) watch.stop();
+    presence.stop();
+    channels.stop();
+    publisher.close();
+  };
+  const finish = (error: CotalError | undefined): void => {
+    stopComponents();
+    if (error !== undefined) mailbox.fail(error);
+    mailbox.close();
+    events.close();
+  };
+  const closed = connection.closed.then((error) => {
+    finish(error);
+    return error;
+  });
+
+  const session: Session = {
+    me,
+    linkChannels: deps.channels,
+    closed,
+    send: async (channel, content, messageOptions) => publish(compose.chat(channel, content, messageOptions)),
+    dm: async (who, content, messageOptions) => publish(compose.dm(await resolve(who), content, messageOptions)),
+    ask: async (role, content, messageOptions) => {
+      const outgoing = compose.ask(role, content, messageOptions);
+      if (identity.mode === "open") return publish(outgoing);
+      const [sent, mustWait] = await Promise.all([publish(outgoing), isDeliveryDown()]);
+      return mustWait ? { ...sent, waitsFor: "delivery" } : sent;
+    },
+    audience: audiences.lookUp,
+    // `asked` tracks the role requests that this actor sent. `proof` reports a sent message's delivery status.
+    asked: createSentRequests(call, identity.mode, limits.readTimeoutMs),
+    proof: createDeliveryStatus(call, identity.mode, limits.readTimeoutMs),
+    waiting: () => mailbox.peek().map(waitingOf),
+    join: channels.join,
+    leave: channels.leave,
+    joined: channels.joined,
+    listen: consumers.listen,
+    pauseRole: consumers.pauseRole,
+    inbox: (listenOptions) => {
+      const inbox = readers.iterate(listenOptions);
+      consumers.listenInBackground(listenOptions);
+      return inbox;
+    },
+    onItem: (handler, { concurrency = 1, ...listenOptions } = {}) => {
+      const handling = readers.handle(handler, concurrency);
+      consumers.listenInBackground(listenOptions);
+      return handling;
+    },
+    inboxState: () => ({
+      dm: consumers.state("dm"),
+      role: consumers.state("role"),
+      durable: consumers.state("durable"),
+    }),
+    history: (channel, historyOptions) => historyItems({ reads, events, space }, channel, historyOptions),
+    space: async () => (await reads.space()).settings,
+    channels: async () => {
+      const { defaults, channels: registered } = await reads.channels();
+      const joined = channels.joined().map(({ channel }) => channel);
+      return {
+        defaults,
+        channels: registered.map((entry) => ({ ...entry, reach: reachOf(entry.channel, joined, identity.mode) })),
+      };
+    },
+    roster,
+    resolve,
+    watchRoster: (onChange) => {
+      const watch = watchRoster({ nc, space, reads, events, onChange, isUp, now: Date.now });
+      watches.add(watch);
+      return {
+        current: watch.current,
+        entries: watch.entries,
+        stop: () => {
+          watches.delete(watch);
+          watch.stop();
+        },
+      };
+    },
+    setPresence: (change) => {
+      presence.set(change);
+      isPresent = options.presence !== false;
+      if (isPresent) presence.start();
+    },
+    liveness,
+    call,
+    endpoints: createEndpointClient({
+      transport,
+      reads: call,
+      peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
+    }),
+    submit: goals.submit,
+    goals,
+    events: events.iterate,
+    stats: () => events.stats(consumers.held()),
+    drain: () =>
+      (draining ??= shutDown({
+        connection,
+        durables: consumers.readers(),
+        mailbox,
+        readers,
+        publisher,
+        presence,
+        stopComponents,
+      })),
+    close: async () => {
+      stopComponents();
+      await connection.close();
+      await closed;
+    },
+  };
+
+  const handleStatus = (status: ConnectionStatus): void => {
+    if (status.type === "down") {
+      channels.down();
+      consumers.disconnected();
+      for (const watch of watches) watch.down();
+    }
+    if (status.type !== "up") return;
+    publisher.resend();
+    if (isPresent) presence.beat();
+    consumers.reconnected();
+    channels.up();
+    for (const watch of watches) watch.up();
+  };
+  if (isPresent) presence.start();
+  return { session, handleStatus };
+}
+
+function waitingOf(item: InboxItem): Waiting {
+  const { kind, id, from, ts } = item;
+  const destination = kind === "chat" ? { channel: item.channel } : kind === "ask" ? { role: item.role } : {};
+  return { kind, id, from, ts, ...destination };
+}
+
+function emitStatus(events: Events, status: ConnectionStatus): void {
+  switch (status.type) {
+    case "up":
+      return events.emit({ type: status.type, server: status.server });
+    case "refused":
+      return isOptionalDenial(status.error) ? undefined : events.emit(status);
+    case "slow":
+      return undefined;
+    default:
+      return events.emit(status);
+  }
+}

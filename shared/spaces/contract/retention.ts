@@ -1,0 +1,79 @@
+/** The commands that limit and prune a space's stored work. */
+import { z } from "zod";
+import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
+import { defineCluster } from "../../endpoints/contract/schema/declare.ts";
+import { LifecycleRef } from "../../identity/rows/runs.ts";
+
+/** The operator calls `Limits`, and the workflow host the others. The auth service serves only `PruneIdentities`. */
+export const RetentionCommand = {
+  Limits: "work-limits",
+  PruneRuns: "run-data-prune",
+  ReleaseReserve: "reserve-release",
+  PruneIdentities: "run-identity-prune",
+} as const;
+
+/** The key of the row with the `WorkLimits`, in the records bucket. */
+export const WORK_LIMITS_KEY = "limits.work";
+
+const limit = z.int().min(1).max(1e10).nullable();
+
+/** `null` means no limit. */
+export const WorkLimits = z.object({
+  /** How long finished work is kept. */
+  retentionSeconds: limit,
+  /** The most stored runs, and separately the most stored results, of one owner. */
+  workPerOwner: limit,
+  agentsPerOwner: limit,
+});
+export type WorkLimits = z.infer<typeof WorkLimits>;
+
+export const NO_WORK_LIMITS: WorkLimits = { retentionSeconds: null, workPerOwner: null, agentsPerOwner: null };
+
+/** Omitted limits are unchanged. */
+export const WorkLimitsChange = z.strictObject(WorkLimits.partial().shape);
+export type WorkLimitsChange = z.infer<typeof WorkLimitsChange>;
+
+const runId = z.string().regex(ID_TOKEN);
+
+/** A finished run, with the lifecycles that it acted as, and the names of its retired agents. */
+export const PrunedRun = z.strictObject({
+  runId,
+  endedAt: z.number(),
+  identities: z.array(LifecycleRef),
+  agents: z.array(z.string()),
+});
+export type PrunedRun = z.infer<typeof PrunedRun>;
+
+/** `agents` are the UIDs of the agents that the run spawned. */
+export const PruneIdentitiesArgs = z.strictObject({ runId, agents: z.array(z.string().regex(LIFECYCLE_UID)) });
+export type PruneIdentitiesArgs = z.infer<typeof PruneIdentitiesArgs>;
+
+/** The names of those agents that are retired. */
+export const PruneIdentitiesAnswer = z.object({ agents: z.array(z.string()) });
+export type PruneIdentitiesAnswer = z.infer<typeof PruneIdentitiesAnswer>;
+
+const write = { class: "ephemeral", effect: "write" } as const;
+const nothing = z.strictObject({});
+
+export const RETENTION_CLUSTER = defineCluster({
+  urn: "ai.cotal.retention.v1",
+  revision: 1,
+  commands: [
+    { name: RetentionCommand.Limits, ...write, input: WorkLimitsChange, output: WorkLimits },
+    {
+      name: RetentionCommand.PruneRuns,
+      ...write,
+      input: z.strictObject({ runs: z.array(PrunedRun) }),
+      output: nothing,
+    },
+    { name: RetentionCommand.ReleaseReserve, ...write, input: nothing, output: nothing },
+  ],
+});
+
+export const IDENTITY_RETENTION_CLUSTER = defineCluster({
+  urn: "ai.cotal.identity-retention.v1",
+  revision: 1,
+  commands: [
+    { name: RetentionCommand.PruneIdentities, ...write, input: PruneIdentitiesArgs, output: PruneIdentitiesAnswer },
+  ],
+});

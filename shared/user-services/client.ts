@@ -1,0 +1,67 @@
+/** The client for managing user-owned services. */
+import { pause } from "../core/async/wait.ts";
+import { ServiceCommand } from "../core/contract/command-names.ts";
+import { RETRY_AFTER, badRequest, toCotalError } from "../core/contract/errors.ts";
+import { parseDotForm } from "../core/contract/principals.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import { SERVICE_CLUSTER, ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
+import { addBuiltinEndpoint } from "../endpoints/client/builtin-digests.ts";
+import type { Call } from "../endpoints/client/caller.ts";
+
+/** An owner's services. All methods but `list` need the capability `approve`. An `actor` is `OWNER.ACTOR`. */
+export type Services = {
+  /** Lists services and proposals (services awaiting approval), oldest first. The operator sees all owners'. */
+  readonly list: () => Promise<ServiceStatus[]>;
+  /** Sets the commands that an actor may call once it next connects. Default: all that are approved now. */
+  readonly allow: (endpoint: string, actor: string, commands?: readonly string[]) => Promise<ServiceCaller>;
+  /** Reverses `allow`. The service refuses the actor's calls within a second. */
+  readonly disallow: (endpoint: string, actor: string) => Promise<void>;
+  readonly callers: (endpoint: string) => Promise<ServiceCaller[]>;
+  /** Ends all of an endpoint's instances and proposals, or those with this name. Resolves once they are disconnected. */
+  readonly revoke: (endpoint: string, name?: string) => Promise<ServiceStatus[]>;
+};
+
+/** Long enough for the auth service to confirm that an instance is disconnected. */
+const DEADLINE_MS = 25_000;
+const REVOKE_ATTEMPTS = 10;
+
+export async function callService(call: Call, args: object, deadlineMs = DEADLINE_MS): Promise<ServiceAnswer> {
+  addBuiltinEndpoint(EndpointName.Provisioner, SERVICE_CLUSTER);
+  return ServiceAnswer.parse((await call(EndpointName.Provisioner, ServiceCommand.Service, args, { deadlineMs })).data);
+}
+
+/** Returns the API for user-owned services. */
+export function servicesOf({ call }: { readonly call: Call }): Services {
+  const allow: Services["allow"] = async (endpoint, id, commands) => {
+    const actor = parseDotForm(id);
+    if (actor === undefined) throw badRequest(`${JSON.stringify(id)} is not an actor`, "write it as OWNER.ACTOR");
+    return ServiceCaller.parse((await callService(call, { op: "allow", endpoint, actor, commands })).callers?.[0]);
+  };
+  return {
+    allow,
+    disallow: async (endpoint, actor) => void (await allow(endpoint, actor, [])),
+    callers: async (endpoint) => (await callService(call, { op: "callers", endpoint })).callers ?? [],
+    list: async () => {
+      // An owner whose services change between pages appears twice.
+      const found = new Map<string, ServiceStatus>();
+      let cursor: number | undefined;
+      do {
+        const page = await callService(call, { op: "list", cursor });
+        for (const service of page.services ?? []) found.set(service.instanceId, service);
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+      return [...found.values()];
+    },
+    revoke: async (endpoint, name) => {
+      for (let attempt = 1; ; attempt += 1) {
+        try {
+          return (await callService(call, { op: "revoke", endpoint, name })).services ?? [];
+        } catch (thrown) {
+          const waitMs = toCotalError(thrown).details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"];
+          if (typeof waitMs !== "number" || attempt === REVOKE_ATTEMPTS) throw thrown;
+          await pause(waitMs, undefined);
+        }
+      }
+    },
+  };
+}

@@ -1,0 +1,102 @@
+/** Contracts of `service`, which users call on the provisioner, and `service-authority`, which it calls on `auth`. */
+import { z } from "zod";
+import { CallerViewAnswer } from "../endpoints/contract/caller-view.ts";
+import { RegisterAnswer, ServiceRegisterArgs, ServiceRenewArgs } from "../spaces/contract/provisioner-shapes.ts";
+import { defineCluster } from "../endpoints/contract/schema/declare.ts";
+import { InstanceLogin } from "../identity/rows/logins.ts";
+import { LifecycleRef } from "../identity/rows/runs.ts";
+import { Proposal } from "./rows.ts";
+
+const { endpoint, instanceId, name } = Proposal.shape;
+const { clusterDigests, artifacts, userKey } = ServiceRegisterArgs.shape;
+const actor = LifecycleRef.omit({ uid: true });
+const count = z.int().nonnegative();
+const write = { class: "ephemeral", effect: "write" } as const;
+
+const variant = <const Op extends string, Shape extends z.ZodRawShape>(op: Op, shape: Shape) =>
+  z.strictObject({ op: z.literal(op), ...shape });
+
+export const ServiceStatus = z.object({
+  endpoint,
+  /** Distinguishes the instances of one endpoint. */
+  name,
+  instanceId,
+  /** The actor that may host it, as `owner.actor`. */
+  host: z.string(),
+  commands: z.array(z.string()),
+  /** `ready` and `stopped` are what the instance last reported. The last four states are final. */
+  state: z.enum(["proposed", "approved", "ready", "stopped", "revoking", "revoked", "denied", "expired", "withdrawn"]),
+  /** The id for `cotal approve`, while the state is `proposed`. */
+  approval: z.string().optional(),
+  /** The approver's comment. */
+  note: z.string().optional(),
+});
+/** A user-owned service, or a proposal for one. */
+export type ServiceStatus = z.infer<typeof ServiceStatus>;
+
+export const isApproved = ({ state }: ServiceStatus): boolean => ["approved", "ready", "stopped"].includes(state);
+
+export const ServiceCaller = z.object({ id: z.string(), commands: z.array(z.string()) });
+/** An actor (`owner.actor`) and the commands that a service's owner lets it call. */
+export type ServiceCaller = z.infer<typeof ServiceCaller>;
+
+/** The operations share a command, because each command adds a permission to every agent's JWT. All are idempotent. */
+export const ServiceArgs = z.discriminatedUnion("op", [
+  variant("propose", { endpoint, name, clusterDigests, artifacts }),
+  variant("status", { instanceId }),
+  variant("register", { instanceId, request: z.union([ServiceRegisterArgs, ServiceRenewArgs]) }),
+  // The service's host asks what `caller` may call.
+  variant("view", { instanceId, caller: LifecycleRef }),
+  variant("list", { cursor: count.optional() }),
+  // Without `name`, applies to every instance of the endpoint.
+  variant("revoke", { endpoint, name: name.optional() }),
+  // Replaces the commands that `actor` may call. The default is all approved commands, and `[]` allows none.
+  variant("allow", { endpoint, actor, commands: z.array(z.string().max(64)).max(64).optional() }),
+  variant("callers", { endpoint }),
+]);
+export type ServiceArgs<Op = string> = Extract<z.infer<typeof ServiceArgs>, { op: Op }>;
+
+/** A caller's capabilities for the endpoint, and the further commands that its owner allows. */
+export const ServiceView = CallerViewAnswer.extend({ commands: z.array(z.string()).optional() });
+export type ServiceView = z.infer<typeof ServiceView>;
+
+export const ServiceAnswer = z
+  .object({
+    services: z.array(ServiceStatus),
+    cursor: count,
+    callers: z.array(ServiceCaller),
+    registration: RegisterAnswer,
+    view: ServiceView,
+  })
+  .partial();
+export type ServiceAnswer = z.infer<typeof ServiceAnswer>;
+
+export const SERVICE_CLUSTER = defineCluster({
+  urn: "ai.cotal.services.v1",
+  revision: 1,
+  commands: [{ name: "service", ...write, input: ServiceArgs, output: ServiceAnswer }],
+});
+
+/** Steps on a service's instance authority. `stage` freezes the instance's gate, and `activate` opens it. */
+export const AuthorityStep = z.discriminatedUnion("op", [
+  // Only checks that the operator has assigned the endpoint name to this owner.
+  variant("check-name", {}),
+  variant("stage", { userKey }),
+  variant("activate", { userKey, epoch: count, registrationRevision: count }),
+  variant("renew", { login: InstanceLogin }),
+  variant("revoke", {}),
+]);
+export type AuthorityStep = z.infer<typeof AuthorityStep>;
+
+export const StepArgs = z.strictObject({ owner: actor.shape.owner, endpoint, name, instanceId, step: AuthorityStep });
+export type StepArgs = z.infer<typeof StepArgs>;
+
+export const StagedInstance = z.object({ instanceId, opId: z.string(), epoch: count });
+export const StepAnswer = z.object({ staged: StagedInstance, jwt: z.string() }).partial();
+export type StepAnswer = z.infer<typeof StepAnswer>;
+
+export const SERVICE_AUTHORITY_CLUSTER = defineCluster({
+  urn: "ai.cotal.service-authority.v1",
+  revision: 1,
+  commands: [{ name: "service-authority", ...write, input: StepArgs, output: StepAnswer }],
+});

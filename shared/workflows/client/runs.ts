@@ -1,0 +1,130 @@
+/** The SDK for workflow runs and their schedules. */
+import type { z } from "zod";
+import { pause } from "../../core/async/wait.ts";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../core/contract/errors.ts";
+import { assertExactJson } from "../../core/contract/exact-json.ts";
+import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { WORKFLOW_CLUSTER } from "../contract/commands.ts";
+import { withLanguage } from "../contract/language.ts";
+import * as shape from "../contract/shapes.ts";
+import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+import { mayRetryCall } from "../../endpoints/client/retry.ts";
+import type { FollowOptions, RunEvent, Runs } from "./types.ts";
+
+const DEADLINE_MS = 30_000;
+const WAIT_MS = 3000;
+const FOLLOW_MS = 250;
+const RETRY_MS = 500;
+
+/** Returns the workflow API of a session. */
+export function runsOf(session: { readonly call: Call }): Runs {
+  addBuiltinEndpoint(EndpointName.Workflow, WORKFLOW_CLUSTER);
+  const call = async <S extends z.ZodType>(
+    command: CommandName<typeof WORKFLOW_CLUSTER>,
+    args: object,
+    reply: S,
+    deadlineMs = DEADLINE_MS,
+  ): Promise<z.output<S>> => {
+    assertExactJson(args, "args");
+    const parsed = reply.safeParse((await session.call(EndpointName.Workflow, command, args, { deadlineMs })).data);
+    if (parsed.success) return parsed.data;
+    throw new CotalError(ErrorCode.Internal, `the reply to ${command} is malformed`, {
+      outcome: Outcome.Executed,
+      next: "check that the services and this client are the same version",
+    });
+  };
+  const runs: Runs = {
+    start: async (args) => call("run-start", withLanguage(args), shape.Started),
+    list: (filter = {}) => call("run-list", filter, shape.RunPage),
+    get: (runId, options) => call("run-show", { ...options, runId }, shape.Run, (options?.waitMs ?? 0) + 5000),
+    steps: (runId, options) => call("run-steps", { ...options, runId }, shape.StepPage),
+    result: async (runId, options = {}) => {
+      for (;;) {
+        const run = await retryOutages(() => runs.get(runId, { waitMs: WAIT_MS }), options);
+        if (!shape.isActive(run.state)) return run;
+      }
+    },
+    follow: (runId, options = {}) => follow(runs, runId, options),
+    answer: (runId, answer) => call("run-answer", { ...answer, runId }, shape.Answered),
+    cancel: (runId, reason) => call("run-cancel", { runId, reason }, shape.RunSummary),
+    resume: (runId) => call("run-resume", { runId }, shape.RunSummary),
+    migrate: (runId, args) => call("run-migrate", { ...args, runId }, shape.Migrated),
+    fork: (runId, args) => call("run-fork", { ...args, runId }, shape.Started),
+    prune: async (olderThanMs) => {
+      for (let total = 0; ;) {
+        const { pruned, remaining } = await call("run-prune", { olderThanMs }, shape.Pruned);
+        total += pruned;
+        if (remaining === 0) return total;
+      }
+    },
+    setSchedule: async (args) => call("schedule-set", withLanguage(args), shape.Schedule),
+    schedules: async () => (await call("schedule-list", {}, shape.ScheduleList)).schedules,
+    deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
+  };
+  return runs;
+}
+
+/**
+ * Reads every page of a run's steps. Pass the returned `position` as `changedAfter` to read later changes. It is the
+ * first page's position, so a change made while paging is reported again.
+ */
+export async function readAllSteps(
+  runs: Runs,
+  runId: string,
+  filter: Pick<shape.StepsArgs, "state" | "changedAfter"> = {},
+): Promise<Pick<shape.StepPage, "steps" | "position">> {
+  let page = await runs.steps(runId, { ...filter, limit: 1000 });
+  const { steps, position } = page;
+  while (page.cursor !== undefined) {
+    page = await runs.steps(runId, { ...filter, limit: 1000, cursor: page.cursor });
+    steps.push(...page.steps);
+  }
+  return { steps, position };
+}
+
+async function* follow(runs: Runs, runId: string, options: FollowOptions): AsyncGenerator<RunEvent> {
+  let changedAfter = 0;
+  let logged = new Set<string>();
+  for (;;) {
+    const run = await retryOutages(() => runs.get(runId, { waitMs: FOLLOW_MS }), options);
+    const filter = { changedAfter };
+    const { steps, position } = await retryOutages(() => readAllSteps(runs, runId, filter), options);
+    changedAfter = position;
+    const lines = run.log.filter(({ id }) => !logged.has(id));
+    logged = new Set(run.log.map(({ id }) => id));
+    // Merge steps and log lines by time. A log line has the time at which the previous step ended, which is often when
+    // the next one starts. Adding 0.5 ms sorts that start after the line.
+    const events = [
+      ...steps.map((step) => ({ at: step.endedAt ?? step.startedAt + 0.5, event: { kind: "step", step } as const })),
+      ...lines.map(({ at, text }) => ({ at, event: { kind: "log", text } as const })),
+    ];
+    for (const { event } of events.toSorted((a, b) => a.at - b.at)) yield event;
+    const { continuedAs } = run;
+    if (continuedAs !== undefined) {
+      yield { kind: "log", text: `Continued as run ${continuedAs}.`, continuedAs };
+      [runId, changedAfter, logged] = [continuedAs, 0, new Set()];
+      continue;
+    }
+    if (shape.isActive(run.state)) continue;
+    yield { kind: "end", run };
+    return;
+  }
+}
+
+async function retryOutages<T>(read: () => Promise<T>, { signal, outageMs = 300_000 }: FollowOptions): Promise<T> {
+  const giveUpAt = performance.now() + outageMs;
+  for (;;) {
+    if (signal?.aborted === true) throw new CotalError(ErrorCode.Cancelled, "stopped waiting; the run continues");
+    try {
+      return await read();
+    } catch (thrown) {
+      const error = toCotalError(thrown);
+      // `expired` is a reply from a host that has since been replaced.
+      const isTransient = mayRetryCall(error, "read") || error.code === ErrorCode.Expired;
+      if (!isTransient || performance.now() > giveUpAt) throw error;
+    }
+    await pause(RETRY_MS, signal);
+  }
+}

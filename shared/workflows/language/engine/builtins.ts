@@ -1,0 +1,105 @@
+/** Every name that a program can use without declaring it. */
+import type { Json } from "../../../core/contract/canonical.ts";
+import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
+import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
+import type { Eventual } from "../runtime/eventual.ts";
+import { type Fn, type Value, unsupported } from "../runtime/values.ts";
+import type { EffectKind, StepKind } from "../types.ts";
+import { type Arguments, parseArguments } from "./arguments.ts";
+import { freezeArguments } from "./boundary.ts";
+import { type Branch, CANCELLED } from "./branch.ts";
+import { runConclave } from "./conclave.ts";
+import { runDefer } from "./defer.ts";
+import { runCheckpoint, runEffect, runLand, runSpawn, runWait } from "./effects.ts";
+import { GLOBALS, builtin } from "./globals.ts";
+import { runFanOut, runOnce, runParallel, runRace } from "./scopes.ts";
+import { runWaitUntil } from "./wait-until.ts";
+
+const arity = ({ params, options }: Signature): number => params.length + (options.size > 0 ? 1 : 0);
+
+function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
+  const signature = STEP_SIGNATURES[kind];
+  return builtin((args, branch) => {
+    const parsed = parseArguments(kind, signature, args, branch);
+    if (branch.standard)
+      freezeArguments(
+        args.filter((arg) => !Object.values(parsed.local).includes(arg)),
+        branch,
+      );
+    return run(parsed, branch);
+  }, arity(signature));
+}
+
+const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
+
+/** Functions such as `replied` and `channel`, which only build a record that describes an event or a channel. */
+const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
+  builtin((args, branch) => {
+    const { input } = parseArguments(name, signature, args, branch);
+    return Object.freeze(name === "channel" ? input : { event: name, ...input });
+  }, arity(signature)),
+);
+
+export const BUILTINS: ReadonlyMap<string, Value> = new Map(
+  Object.entries({
+    ...GLOBALS,
+    ...DESCRIPTORS,
+    spawn: step("spawn", runSpawn),
+    turn: effect("turn"),
+    ask: effect("ask"),
+    checkpoint: step("checkpoint", runCheckpoint),
+    sleep: effect("sleep"),
+    wait: step("wait", runWait),
+    waitUntil: step("waitUntil", runWaitUntil),
+    notify: effect("notify"),
+    monitor: effect("monitor"),
+    parallel: step("parallel", runParallel),
+    race: step("race", runRace),
+    fanOut: step("fanOut", runFanOut),
+    conclave: step("conclave", runConclave),
+    once: step("once", runOnce),
+    participant: effect("participant"),
+    run: builtin(
+      (_args, { legacy, walk: { run, programHash } }) =>
+        Object.freeze({ id: run.runId, startedAt: run.pins.startedAt, ...(!legacy && { programHash }) }),
+      0,
+    ),
+  }),
+);
+
+function recordableJson(value: Value, name: string, branch: Branch, copy = toJson): Json {
+  const json = copy(value, name, branch);
+  assertRecordable(json, `the run's ${name}`, branch);
+  return json;
+}
+
+const COTAL_FUNCTIONS = {
+  call: effect("call"),
+  post: effect("post"),
+  despawn: effect("despawn"),
+  exec: effect("exec"),
+  diff: effect("diff"),
+  land: step("land", runLand),
+  child: effect("child"),
+  defer: step("defer", runDefer),
+  continueAsNew: builtin(([input = null], branch) => {
+    if (branch.path !== "") throw unsupported("L2032", "a branch cannot continue the run; return from the scope first");
+    if (branch.fatal) throw branch.fatal;
+    branch.walk.continued = { input: recordableJson(input, "input", branch) };
+    // Unwinds the program without running its `catch` and `finally` blocks.
+    throw CANCELLED;
+  }, 1),
+  output: builtin(([value], branch) => {
+    if (branch.depth > 0) throw unsupported("L2032", "a branch cannot set the run's output");
+    branch.walk.output = recordableJson(value, "output", branch);
+    return undefined;
+  }, 1),
+};
+
+/** Returns the value of `cotal` for one run. */
+export function cotalRecord(root: Branch): Value {
+  return Object.freeze({
+    input: recordableJson(root.walk.run.input ?? null, "input", root, toResult),
+    ...COTAL_FUNCTIONS,
+  });
+}

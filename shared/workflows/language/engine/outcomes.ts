@@ -1,0 +1,51 @@
+/** Checks what agents, people and endpoints answer. */
+import { type Json, MAX_DEPTH, nonJsonPath } from "../../../core/contract/canonical.ts";
+import { isObject } from "../../../core/contract/json.ts";
+import { CODES, type Code } from "../codes.ts";
+import { truncate } from "../diagnostics.ts";
+import { AnswerFields } from "../library/signatures.ts";
+import { LIMITS } from "../limits.ts";
+import { Halt } from "../runtime/meter.ts";
+import type { AnswerSchema, EffectOutcome, EffectRequest } from "../types.ts";
+
+/** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
+export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
+
+export function failure(
+  code: Code,
+  message: string = CODES[code][0],
+  kind = "runtime",
+): Extract<Completion, { status: "failed" }> {
+  return { status: "failed", error: { code, kind, message: truncate(message) } };
+}
+
+/** The answer to a checkpoint must match its schema only in the default language, and if it has the form of an `ask`'s. */
+export const enforcedSchema = ({ standard, input }: EffectRequest<"checkpoint">): AnswerSchema | undefined =>
+  standard ? undefined : AnswerFields.safeParse(input.schema).data;
+
+function fieldType(value: unknown): string {
+  if (value === null) return "null";
+  if (Array.isArray(value)) return "array";
+  return typeof value === "object" ? "record" : typeof value;
+}
+
+/** Returns why a value does not match a schema, or undefined if it does. Extra fields are allowed. */
+export function schemaMismatch(schema: AnswerSchema, value: unknown): string | undefined {
+  if (!isObject(value)) return `expected a record with the fields ${Object.keys(schema).join(", ")}`;
+  for (const [field, type] of Object.entries(schema)) {
+    if (!Object.hasOwn(value, field)) return `the field "${field}" is missing`;
+    if (fieldType(value[field]) !== type)
+      return `the field "${field}" must be of type ${type}, not ${fieldType(value[field])}`;
+  }
+  return undefined;
+}
+
+/** Fails the step if its outcome could not be replayed, and halts the run if it is too large to record. */
+export function recordable(outcome: Completion, step: string): Completion {
+  const value: Json = outcome.status === "ok" ? outcome.result : outcome.error;
+  // The last argument is a starting depth, chosen so that `LIMITS.valueDepth` applies instead of `MAX_DEPTH`.
+  const invalid = nonJsonPath(value, "result", MAX_DEPTH - LIMITS.valueDepth + 1);
+  if (invalid !== undefined) return failure("L3041", `${invalid} is not JSON, or is nested too deeply`);
+  if (Buffer.byteLength(JSON.stringify(value)) <= LIMITS.valueBytes) return outcome;
+  throw new Halt("L5006", `the result of ${step} is larger than ${LIMITS.valueBytes / 1024} KiB`, { step });
+}

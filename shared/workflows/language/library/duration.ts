@@ -1,0 +1,36 @@
+/** Parses the durations that workflows use, such as "30s". */
+import { z } from "zod";
+import { isObject } from "../../../core/contract/json.ts";
+
+const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const MAX_DURATION = 36_500 * 86_400_000;
+
+export const DURATION_HINT = 'expected a duration such as "30s", in ms, s, m, h or d and at most 100 years';
+
+/** Returns milliseconds, or NaN for invalid text. */
+export function parseDuration(text: string): number {
+  const [, count, unit = ""] = /^(\d{1,13}(?:\.\d{1,6})?)(ms|s|m|h|d)$/.exec(text) ?? [];
+  const ms = Math.round(Number(count) * (UNITS[unit] ?? Number.NaN));
+  return ms <= MAX_DURATION ? ms : Number.NaN;
+}
+
+function toMilliseconds(value: string | number): number {
+  if (typeof value === "string") return parseDuration(value);
+  return value >= 0 && value <= MAX_DURATION ? Math.round(value) : Number.NaN;
+}
+
+/** Text with a unit, or a number of milliseconds. */
+export const Duration = z
+  .union([z.string(), z.number()], DURATION_HINT)
+  .transform(toMilliseconds)
+  .pipe(z.number(DURATION_HINT));
+
+export const isStandardDuration = (value: unknown): boolean =>
+  typeof value === "string" && !value.includes(".") && !Number.isNaN(parseDuration(value));
+
+/** Returns the durations in the argument or option of a step that has this name. */
+export function durationsIn(key: string, value: unknown): unknown[] {
+  if (["duration", "timeout", "deadline", "every"].includes(key)) return [value];
+  if (!isObject(value) || (key !== "permits" && key !== "retry")) return [];
+  return [value["wallClock"], value["backoff"]].filter((duration) => duration !== undefined);
+}

@@ -1,0 +1,48 @@
+/**
+ * Packs a workflow and the files that it imports into one source, so that a host never reads files. The main file comes
+ * first, unchanged. Each imported file follows in comments:
+ *
+ *     //# imported ["lib/steps.ts","lib/steps.js"]
+ *     //|export const retries = 3;
+ *
+ * The list holds the file's path, and then the other paths that imports use for it. Paths are relative to the main
+ * file's directory. The main file's own path is empty.
+ */
+import { posix } from "node:path";
+import { z } from "zod";
+import { parseJson } from "../../../core/contract/json.ts";
+import type { SourceFile } from "../diagnostics.ts";
+
+export type BundledFile = SourceFile & { readonly aliases: readonly string[] };
+
+const HEADER = "\n//# imported ";
+const Paths = z.tuple([z.string()], z.string());
+
+export const isRelative = (specifier: string): boolean => /^\.\.?(?:\/|$)/.test(specifier);
+export const importedPath = (importer: string, specifier: string): string =>
+  posix.join(posix.dirname(importer), specifier);
+
+export function pack(main: string, files: readonly BundledFile[]): string {
+  const sections = files.map(({ file, aliases, source }) => {
+    // JSON leaves two characters unescaped that end a comment.
+    const paths = JSON.stringify([file, ...aliases]).replace(
+      /[\u2028\u2029]/g,
+      (c) => `\\u${c.charCodeAt(0).toString(16)}`,
+    );
+    return `${HEADER}${paths}\n//|${source.replace(/\r\n|[\n\r\u2028\u2029]/g, "$&//|")}`;
+  });
+  return main + sections.join("");
+}
+
+/** Returns the imported files by each of their paths. */
+export function unpack(bundle: string): Map<string, SourceFile> {
+  const files = new Map<string, SourceFile>();
+  for (const section of bundle.split(HEADER).slice(1)) {
+    const [header = ""] = section.split("\n", 1);
+    const paths = Paths.safeParse(parseJson(header)).data;
+    if (paths === undefined) continue;
+    const imported = { file: paths[0], source: section.slice(header.length + 1).replace(/^\/\/\|/gm, "") };
+    for (const path of paths) files.set(path, imported);
+  }
+  return files;
+}

@@ -1,0 +1,156 @@
+/**
+ * Keys and rows of the workflow bucket. It holds what hosts need beyond the specification's run records (`records.ts`):
+ * which host drives each run, and programs, outputs, logs and schedules.
+ */
+import { z } from "zod";
+import { digestHex } from "../../core/contract/canonical.ts";
+import { idToken } from "./records.ts";
+import { RunError, RunLogLine, RunSummary, Schedule } from "../contract/shapes.ts";
+
+const count = z.int().nonnegative();
+
+export const workflowKey = {
+  /**
+   * The key filters that a backup includes. Chunks, which are compressed copies of parts of a journal, are left out,
+   * because they name stream sequences that a restore changes.
+   */
+  families: ["state.*", "data.>", "start.*", "schedule.>"],
+  states: "state.*",
+  state: (runId: string) => `state.${idToken(runId)}`,
+  data: (runId: string) => `data.${idToken(runId)}.>`,
+  program: (runId: string, hash: string) => `data.${idToken(runId)}.program.${digestHex(hash)}`,
+  output: (runId: string, hash: string) => `data.${idToken(runId)}.output.${digestHex(hash)}`,
+  retry: (runId: string, requestId: string) => `data.${idToken(runId)}.retry.${idToken(requestId)}`,
+  log: (runId: string) => `data.${idToken(runId)}.log`,
+  posts: (runId: string) => `data.${idToken(runId)}.posts`,
+  child: (runId: string, childId: string) => `data.${idToken(runId)}.child.${idToken(childId)}`,
+  descendants: (runId: string) => `data.${idToken(runId)}.descendants`,
+  chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
+  chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
+  start: (id: string) => `start.${id}`,
+  schedulesOf: (owner: string) => `schedule.${owner}.*`,
+  schedule: (owner: string, name: string) => `schedule.${owner}.${idToken(name)}`,
+} as const;
+
+/** Selects stored messages after the sequence `after`. `post` narrows them to valid channel posts. */
+export const Watch = z.object({
+  stream: z.string(),
+  filter: z.string(),
+  after: count,
+  post: z.object({ from: z.string().optional(), contains: z.string().optional() }).optional(),
+});
+export type Watch = z.infer<typeof Watch>;
+
+/** When a waiting run must be loaded again: at the time `at`, or once any watched message exists. */
+export const Wake = z.object({ at: z.number().optional(), watches: z.array(Watch).optional() });
+export type Wake = z.infer<typeof Wake>;
+
+export const RunEnd = z.object({
+  state: z.enum(["completed", "failed", "cancelled"]),
+  at: count,
+  error: RunError.optional(),
+  by: z.string().optional(),
+  /** The run that continues this one. */
+  continuedAs: z.string().optional(),
+  /** Marks a run that was created to continue another, which then ended in a different way. */
+  abandoned: z.boolean().optional(),
+});
+export type RunEnd = z.infer<typeof RunEnd>;
+
+/** Decides who drives a run and how it ended. Every change is a compare-and-set. */
+export const RunRow = z.looseObject({
+  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, continuedAs: true }).shape,
+  v: z.literal(1),
+  /** Distinguishes the starter from a later actor of the same name. */
+  starterUid: z.string(),
+  /** The run's `revision` pin. The specification's record of the other pins allows no more fields. Absent means 0. */
+  revision: count.optional(),
+  /** For a child run: the run at the top of its tree, and the number of levels below it. */
+  tree: z.object({ root: z.string(), depth: count }).optional(),
+  /** The chat stream's last sequence when the run, or the first run that it continues or forks, was started. */
+  postsAfter: count.optional(),
+  /** Describes the latest clean-ups that failed or did not finish, also in the runs that this one continues. */
+  failedCleanUps: z.array(z.string()).optional(),
+  /** Identifies the `StartRow`, if the run was started with a key. */
+  startId: z.string().optional(),
+  /** The W3C trace contexts of the run's span and of the request that started it. Absent if tracing was off. */
+  trace: z.object({ traceparent: z.string(), parent: z.string().optional() }).optional(),
+  /** Increases each time a host claims the run. */
+  fencingToken: count,
+  host: z.string().optional(),
+  /** When to load a run that has no host. Absent means now. */
+  wake: Wake.optional(),
+  /** Keeps the run unloaded until this time, while a migration is checked. */
+  heldUntil: count.optional(),
+  /** The latest migration. `entries` was the journal's length, and the next driver cancels the `dropped` steps. */
+  migration: z.object({ id: z.string(), by: z.string(), entries: count, dropped: z.array(z.string()) }).optional(),
+  /** The error that paused the run. */
+  paused: RunError.optional(),
+  /** Consecutive failures of hosts to make progress, and the latest cause. */
+  retry: z.object({ failures: count, error: RunError }).optional(),
+  /** Set by a restore, until the run has a new identity. */
+  restored: z.boolean().optional(),
+  end: RunEnd.optional(),
+  /** True once an ended run's steps, agents and identity have been stopped. */
+  cleanedUp: z.boolean().optional(),
+});
+export type RunRow = z.infer<typeof RunRow>;
+
+/** Earlier versions replaced the row of a pruned run with this. */
+export const PrunedRow = z.object({ pruned: z.string() });
+
+export function summariseRun(row: RunRow): RunSummary {
+  const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom, end, paused } =
+    row;
+  const fixed = { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom };
+  if (end !== undefined) {
+    const { state, at: endedAt, by: cancelledBy, continuedAs } = end;
+    return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, continuedAs };
+  }
+  if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
+  return { ...fixed, state: row.wake === undefined ? "running" : "waiting", error: row.retry?.error };
+}
+
+/** Failed clean-ups are part of the error, even of a completed run, so that every client shows them. */
+export function errorOfEnded({ runId, end, failedCleanUps = [] }: RunRow): RunError | undefined {
+  const unreported = failedCleanUps.filter((message) => message !== end?.error?.message);
+  if (unreported.length === 0) return end?.error;
+  if (end?.error !== undefined) return { ...end.error, message: [end.error.message, ...unreported].join("; ") };
+  return { code: "L4104", message: unreported.join("; "), next: `see what is left to do with cotal run show ${runId}` };
+}
+
+/** A position in the chat stream, and the later posts that waits have already returned. */
+const Cursor = z.object({
+  after: count,
+  skip: z.array(count),
+  /** With `since: "start"`: the posts up to this sequence have been seen, or reported as lost. */
+  checked: count.exactOptional(),
+});
+export type Cursor = z.infer<typeof Cursor>;
+
+/** What a run's waits take over from the run that it continues or forks. */
+export const PostsRow = z.object({
+  /** The first ids of the chains of runs whose posts count as this run's own. */
+  chains: z.array(z.string()),
+  /** Where a wait begins if it has no previous step. */
+  first: Cursor.optional(),
+  /** Where waits with `since: "start"` go on, by event. */
+  queues: z.record(z.string(), Cursor),
+});
+export type PostsRow = z.infer<typeof PostsRow>;
+
+/** Stored with the parent: how a child run ended or, without `end`, that the parent has stopped it. Create-only. */
+export const ChildRow = z.object({ end: RunEnd.optional(), output: z.unknown().optional() });
+/** Every run that has been started below a run, at any depth. */
+export const DescendantsRow = z.object({ runs: z.array(z.string()) });
+
+export const ProgramRow = z.object({ source: z.string(), input: z.unknown() });
+export type ProgramRow = z.infer<typeof ProgramRow>;
+export const OutputRow = z.object({ output: z.unknown() });
+export const LogRow = z.object({ lines: z.array(RunLogLine) });
+
+/** Binds a caller's start key to one run and to the digest of what was requested. It outlives the run. */
+export const StartRow = z.object({ runId: z.string(), fingerprint: z.string(), pruned: z.literal(true).optional() });
+
+export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, starterUid: z.string() });
+export type ScheduleRow = z.infer<typeof ScheduleRow>;
