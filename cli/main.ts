@@ -1,5 +1,5 @@
 /** Entry point of the CLI process: runs one command, flushes its output and exits. */
-import { watchBrokenPipe } from "./output/output.ts";
+import { watchBrokenPipe } from "./core/output/output.ts";
 import { run } from "./run.ts";
 
 /** Exiting would drop output that is still buffered for a slow pipe reader. */

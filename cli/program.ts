@@ -1,9 +1,9 @@
 /** Connects a command's handler to Commander, giving it parsed options, an output and the target space. */
 import type { Command } from "commander";
-import { warnOfOtherProject } from "./connection/project-notices.ts";
-import { type CommonOptions, type Target, resolveTarget } from "./connection/target.ts";
-import { Exit } from "./exit.ts";
-import { type Output, createOutput } from "./output/output.ts";
+import { warnOfOtherProject } from "./core/connection/project-notices.ts";
+import { type CommonOptions, type Target, resolveTarget } from "./core/connection/target.ts";
+import { Exit } from "./core/exit.ts";
+import { type Output, createOutput } from "./core/output/output.ts";
 
 export type Invocation<O> = {
   readonly options: O & CommonOptions;

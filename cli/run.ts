@@ -2,10 +2,10 @@
 import { type Command, CommanderError } from "commander";
 import manifest from "../package.json" with { type: "json" };
 import { COMMAND_GROUPS } from "./command-table.ts";
-import { TextCommand } from "./text-command.ts";
-import { Exit, UsageError, exitCodeForError } from "./exit.ts";
-import { createOutput } from "./output/output.ts";
-import { toDisplayError } from "./output/system-errors.ts";
+import { TextCommand } from "./core/text-command.ts";
+import { Exit, UsageError, exitCodeForError } from "./core/exit.ts";
+import { createOutput } from "./core/output/output.ts";
+import { toDisplayError } from "./core/output/system-errors.ts";
 import { exitCodeOf } from "./program.ts";
 
 const EXAMPLES = `

@@ -8,9 +8,9 @@
 import { spaceOfDirectory } from "../launcher/project-spaces.ts";
 import { defaultState } from "../launcher/state-folder.ts";
 import type { UserCredentials } from "../shared/identity/client/identity.ts";
-import { exchangeUrl, readLogin } from "./auth/login-file.ts";
-import { userCredentials } from "./auth/sign-in.ts";
-import { DEFAULT_SPACE } from "./connection/target.ts";
+import { exchangeUrl, readLogin } from "./identity/login-file.ts";
+import { userCredentials } from "./identity/sign-in.ts";
+import { DEFAULT_SPACE } from "./core/connection/target.ts";
 
 /** Options of `signedIn`. */
 export type SignedInOptions = {

@@ -2,11 +2,11 @@
 import { agentsOf } from "../../shared/agents/client/agents.ts";
 import type { Agents } from "../../shared/agents/client/types.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
-import { memberCredentials } from "../auth/identity.ts";
-import { type CliSessionOptions, withSession } from "../connection/session.ts";
-import { requireUserAuth } from "../connection/target.ts";
-import { Exit } from "../exit.ts";
-import type { Output } from "../output/output.ts";
+import { memberCredentials } from "../identity/identity.ts";
+import { type CliSessionOptions, withSession } from "../core/connection/session.ts";
+import { requireUserAuth } from "../core/connection/target.ts";
+import { Exit } from "../core/exit.ts";
+import type { Output } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
 
 export async function withAgents<T>(

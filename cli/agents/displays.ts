@@ -4,8 +4,8 @@ import { clearScreenDown, createInterface, cursorTo, moveCursor } from "node:rea
 import { setImmediate as yieldToInput } from "node:timers/promises";
 import type { AttachEvent, Attachment, DetachReason } from "../../shared/agents/client/attachment.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 import { logLine } from "./log-line.ts";
 
 export type Display = { readonly show: (event: AttachEvent) => Promise<unknown>; readonly close: () => void };

@@ -2,9 +2,9 @@
 import type { AgentInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import type { Usage } from "../../shared/agents/contract/usage.ts";
 import type { RunUsage } from "../../shared/workflows/contract/shapes.ts";
-import type { Item, Output } from "../output/output.ts";
-import { indented, oneLine, tableWithHeader } from "../output/text.ts";
-import { formatAge, withIsoTimestamps } from "../output/time.ts";
+import type { Item, Output } from "../core/output/output.ts";
+import { indented, oneLine, tableWithHeader } from "../core/output/text.ts";
+import { formatAge, withIsoTimestamps } from "../core/output/time.ts";
 
 const HEADER = ["name", "state", "persona", "agent", "pid", "restarts", "turns", "tokens", "cost", "age"];
 

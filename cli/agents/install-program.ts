@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { createInterface } from "node:readline";
 import { type Program, installCommand } from "../../services/manager/runner/programs.ts";
-import type { Output } from "../output/output.ts";
+import type { Output } from "../core/output/output.ts";
 
 export async function offerInstall(program: Program, out: Output): Promise<"installed" | "declined" | "failed"> {
   if (out.json || !process.stdin.isTTY || !process.stdout.isTTY) return "declined";

@@ -2,8 +2,8 @@
 import { resolve } from "node:path";
 import { type LaunchFinding, checkPersona, groupFindings } from "../../services/manager/personas/launch-check.ts";
 import { type Persona, defaultAgentName } from "../../shared/agents/files/persona.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 
 /** `folder` is where a relative `cwd` starts. */
 export function checkInThisShell(personas: readonly Persona[], folder: string): LaunchFinding[] {

@@ -19,10 +19,10 @@ import {
   localWorkspace,
   noteOtherDirectory,
   noteOtherWorkspace,
-} from "../connection/project-notices.ts";
-import { enterProject } from "../connection/project-space.ts";
-import { type CommonOptions, type Target, choosesSpace } from "../connection/target.ts";
-import { type Output, createOutput } from "../output/output.ts";
+} from "../core/connection/project-notices.ts";
+import { enterProject } from "../core/connection/project-space.ts";
+import { type CommonOptions, type Target, choosesSpace } from "../core/connection/target.ts";
+import { type Output, createOutput } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
 
 const ASK_TIMEOUT_MS = 3000;

@@ -8,9 +8,9 @@ import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { REMOTE_CLUSTER, RemoteListAnswer } from "../../shared/agents/contract/remote.ts";
-import { withSession } from "../connection/session.ts";
-import { UsageError } from "../exit.ts";
-import { plural } from "../output/text.ts";
+import { withSession } from "../core/connection/session.ts";
+import { UsageError } from "../core/exit.ts";
+import { plural } from "../core/output/text.ts";
 import type { Invocation } from "../program.ts";
 import { agentSessionOptions } from "./connect.ts";
 

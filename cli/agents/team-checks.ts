@@ -12,11 +12,11 @@ import type { ManagerInfo } from "../../shared/agents/contract/manager-shapes.ts
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { grantedCapabilities } from "../../shared/endpoints/contract/wire/capabilities.ts";
-import { OWN_ACTOR, exchangeOnce } from "../auth/sign-in.ts";
-import type { CliSessionOptions } from "../connection/session.ts";
-import type { Target } from "../connection/target.ts";
+import { OWN_ACTOR, exchangeOnce } from "../identity/sign-in.ts";
+import type { CliSessionOptions } from "../core/connection/session.ts";
+import type { Target } from "../core/connection/target.ts";
 import { grantedActors } from "../messaging/recipient.ts";
-import { plural } from "../output/text.ts";
+import { plural } from "../core/output/text.ts";
 import { printLaunchFindings } from "./launch-findings.ts";
 import { isLocal, previewPersona, unreachableError } from "./team-personas.ts";
 import { type TeamChange, isStart } from "./team-plan.ts";

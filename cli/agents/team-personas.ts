@@ -8,7 +8,7 @@ import type { Agents } from "../../shared/agents/client/types.ts";
 import type { PersonaInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
-import type { Target } from "../connection/target.ts";
+import type { Target } from "../core/connection/target.ts";
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 export const isLocal = ({ auth, state, space }: Target): boolean =>

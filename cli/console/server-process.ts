@@ -2,7 +2,7 @@
 import { fork } from "node:child_process";
 import { programPath } from "../../launcher/program-path.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import type { Target } from "../connection/target.ts";
+import type { Target } from "../core/connection/target.ts";
 import type { Failure } from "./messages.ts";
 
 export type ServerProcess = { readonly url: string; readonly stop: () => void };

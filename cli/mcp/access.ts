@@ -7,12 +7,12 @@ import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { memberCredentials } from "../auth/identity.ts";
-import { EVERY_CHANNEL } from "../auth/minting.ts";
-import { exchangeOnce, isUserSpace } from "../auth/sign-in.ts";
-import { notRunningError } from "../connection/connect.ts";
-import { type CommonOptions, type Target, resolveTarget } from "../connection/target.ts";
-import type { Output } from "../output/output.ts";
+import { memberCredentials } from "../identity/identity.ts";
+import { EVERY_CHANNEL } from "../identity/minting.ts";
+import { exchangeOnce, isUserSpace } from "../identity/sign-in.ts";
+import { notRunningError } from "../core/connection/connect.ts";
+import { type CommonOptions, type Target, resolveTarget } from "../core/connection/target.ts";
+import type { Output } from "../core/output/output.ts";
 
 export type McpOptions = CommonOptions & { readonly role?: string };
 

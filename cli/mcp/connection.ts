@@ -8,12 +8,12 @@ import { containedIn } from "../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
-import { DEFAULT_CHANNELS, EVERY_CHANNEL } from "../auth/minting.ts";
-import { openSession } from "../connection/session.ts";
+import { DEFAULT_CHANNELS, EVERY_CHANNEL } from "../identity/minting.ts";
+import { openSession } from "../core/connection/session.ts";
 import { activeMemberships } from "../messaging/memberships.ts";
 import { findRecipient } from "../messaging/recipient.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 import type { Access } from "./access.ts";
 
 export type AgentConnection = Agent & {

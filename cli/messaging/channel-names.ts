@@ -3,9 +3,9 @@
  * reported, because different inputs can map to the same channel.
  */
 import { type ChannelOptions, channelPattern, concreteChannel } from "../../shared/core/contract/channels.ts";
-import { argument } from "../exit.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import { argument } from "../core/exit.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 
 /** Parses a channel name without wildcards. */
 export function channelArgument(out: Output, text: string, options?: ChannelOptions): string {

@@ -3,8 +3,8 @@ import type { Joined } from "../../shared/messaging/client/channels/channel-stat
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { containedIn } from "../../shared/core/contract/channels.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
-import { DEFAULT_CHANNELS } from "../auth/minting.ts";
-import type { Output } from "../output/output.ts";
+import { DEFAULT_CHANNELS } from "../identity/minting.ts";
+import type { Output } from "../core/output/output.ts";
 
 /** #general, or the channels that the credential may read if it may not read #general. */
 export function defaultChannels({ me }: Session): readonly string[] {

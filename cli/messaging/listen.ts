@@ -10,9 +10,9 @@ import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { matches } from "../../shared/core/contract/channels.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
-import { Exit } from "../exit.ts";
-import { printMessage } from "../output/messages.ts";
-import { type Output, outputFailureSignal, writeErrorExit } from "../output/output.ts";
+import { Exit } from "../core/exit.ts";
+import { printMessage } from "./format-messages.ts";
+import { type Output, outputFailureSignal, writeErrorExit } from "../core/output/output.ts";
 
 export type ListenFor = {
   readonly count?: number | undefined;

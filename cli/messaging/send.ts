@@ -2,9 +2,9 @@
 import { describeAudience } from "../../shared/messaging/client/publish/audience.ts";
 import type { Sent } from "../../shared/sdk/session/types.ts";
 import { readStdinText } from "../../shared/core/text-file.ts";
-import { UsageError } from "../exit.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import { UsageError } from "../core/exit.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 
 /** Joins the arguments with spaces. A single `-` reads stdin instead. */
 export async function textArgument(words: readonly string[]): Promise<string> {

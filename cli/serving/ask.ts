@@ -4,7 +4,7 @@ import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digest
 import type { ServingCommand } from "../../shared/serving/contract/command-names.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { SERVING_CLUSTER } from "../../shared/serving/contract/commands.ts";
-import type { CommandClient } from "../connection/operator.ts";
+import type { CommandClient } from "../core/connection/operator.ts";
 
 export function askServing<S extends z.ZodType>(
   client: CommandClient,

@@ -8,11 +8,11 @@ import { HEX } from "../../shared/serving/contract/codec.ts";
 import type { CallerProfile, OperationStatus, Receipt } from "../../shared/serving/contract/http-shapes.ts";
 import type { Phase } from "../../shared/serving/rows/records.ts";
 import { ServingClient } from "../../shared/serving/client/client.ts";
-import { Exit, UsageError, argument, collectList } from "../exit.ts";
-import { durationOption, parseUserJson } from "../json-argument.ts";
-import { examples } from "../output/help.ts";
-import type { Output } from "../output/output.ts";
-import { oneLine } from "../output/text.ts";
+import { Exit, UsageError, argument, collectList } from "../core/exit.ts";
+import { durationOption, parseUserJson } from "../core/json-argument.ts";
+import { examples } from "../core/output/help.ts";
+import type { Output } from "../core/output/output.ts";
+import { oneLine } from "../core/output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 
 type Options = {

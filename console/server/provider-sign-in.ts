@@ -5,8 +5,8 @@
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { LRUCache } from "lru-cache";
 import * as oidc from "openid-client";
-import { OWN_ACTOR } from "../../cli/auth/sign-in.ts";
-import { isInvalidGrant, toProviderError } from "../../cli/oidc/errors.ts";
+import { OWN_ACTOR } from "../../cli/identity/sign-in.ts";
+import { isInvalidGrant, toProviderError } from "../../cli/identity/oidc/errors.ts";
 import {
   type Provider,
   type Tokens,
@@ -14,9 +14,9 @@ import {
   discoverProvider,
   scopeParameters,
   tokensOf,
-} from "../../cli/oidc/provider.ts";
-import { isDue } from "../../cli/oidc/renew.ts";
-import { selectProvider } from "../../cli/oidc/select-provider.ts";
+} from "../../cli/identity/oidc/provider.ts";
+import { isDue } from "../../cli/identity/oidc/renew.ts";
+import { selectProvider } from "../../cli/identity/oidc/select-provider.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import { readCookie, setCookie } from "./cookies.ts";
 import { type Logins, newSecret, signedOutError } from "./logins.ts";

@@ -1,5 +1,5 @@
 /** Generates the reference for error codes and exit codes. A code without a description is a compile error. */
-import { Exit } from "../../cli/exit.ts";
+import { Exit } from "../../cli/core/exit.ts";
 import { EXIT_CODES } from "../../shared/daemon/process/exit-codes.ts";
 import { type ErrorCode, type Outcome, RETRY_AFTER } from "../../shared/core/contract/errors.ts";
 import type { Generated } from "./generated.ts";

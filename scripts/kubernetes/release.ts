@@ -1,6 +1,6 @@
 /** The release that the manual installs, and the manual's commands. */
 import assert from "node:assert/strict";
-import { Exit } from "../../cli/exit.ts";
+import { Exit } from "../../cli/core/exit.ts";
 import { blockWith, commandsOf } from "../../test/support/documented.ts";
 import { eventually, shell } from "./shell.ts";
 

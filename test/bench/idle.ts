@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { userCredentials } from "../../cli/auth/sign-in.ts";
+import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, cli, planeOn } from "../support/cli.ts";
 import { freePort, startBroker } from "../support/nats-server.ts";

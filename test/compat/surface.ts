@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { COMMAND_GROUPS } from "../../cli/command-table.ts";
 import { CliPath } from "../../cli/console/messages.ts";
-import { Exit } from "../../cli/exit.ts";
+import { Exit } from "../../cli/core/exit.ts";
 import { createProgram } from "../../cli/run.ts";
 import { readPlane } from "../../launcher/plane-record.ts";
 import manifest from "../../package.json" with { type: "json" };

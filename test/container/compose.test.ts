@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { exchangeOnce } from "../../cli/auth/sign-in.ts";
+import { exchangeOnce } from "../../cli/identity/sign-in.ts";
 import { signedIn } from "../../cli/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";

@@ -13,7 +13,13 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
-import { type LoginLocation, type ProviderLogin, loginPath, readLogin, writeLogin } from "../../cli/auth/login-file.ts";
+import {
+  type LoginLocation,
+  type ProviderLogin,
+  loginPath,
+  readLogin,
+  writeLogin,
+} from "../../cli/identity/login-file.ts";
 import { planePaths } from "../../launcher/state-folder.ts";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
 import { newBearerJwk } from "../../shared/identity/keys/bearer.ts";

@@ -11,8 +11,8 @@ import { randomBytes } from "node:crypto";
 import { formatCreds, parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { renewIfExpiring } from "../../cli/auth/identity.ts";
-import { resolveTarget } from "../../cli/connection/target.ts";
+import { renewIfExpiring } from "../../cli/identity/identity.ts";
+import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { type TestPlane, cli, eventually, matching, startPlane, textsOf } from "../support/cli.ts";
 
 // Each test runs several processes, so allow for slow machines.

@@ -1,7 +1,7 @@
 /** Simulates an upgrade by restarting each daemon in turn under traffic. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { resolveTarget } from "../../cli/connection/target.ts";
-import { userCredentials } from "../../cli/auth/sign-in.ts";
+import { resolveTarget } from "../../cli/core/connection/target.ts";
+import { userCredentials } from "../../cli/identity/sign-in.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
 import { type TestPlane, stopAllProcesses, eventually, startPlane } from "../support/cli.ts";
 import { connectStoreObserver } from "../support/store-observer.ts";

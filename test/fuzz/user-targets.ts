@@ -1,7 +1,7 @@
 /** The parsers of files, arguments and settings. */
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { durationOption, parseUserJson } from "../../cli/json-argument.ts";
+import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
 import { nextTick } from "../../services/workflow/commands/schedules.ts";

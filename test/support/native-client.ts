@@ -2,9 +2,9 @@
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { signInByBrowser } from "../../cli/oidc/browser.ts";
-import { type Tokens, discoverProvider } from "../../cli/oidc/provider.ts";
-import { type LoginLocation, type ProviderLogin, readLogin, writeLogin } from "../../cli/auth/login-file.ts";
+import { signInByBrowser } from "../../cli/identity/oidc/browser.ts";
+import { type Tokens, discoverProvider } from "../../cli/identity/oidc/provider.ts";
+import { type LoginLocation, type ProviderLogin, readLogin, writeLogin } from "../../cli/identity/login-file.ts";
 import { followPages } from "./browsing.ts";
 import type { IdentityProvider } from "./identity-provider.ts";
 

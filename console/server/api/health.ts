@@ -1,8 +1,8 @@
 /** The console's procedures that report the user's identity, and the health of the connection and the space. */
 import { z } from "zod";
 import type { OperatorReport } from "../../../cli/console/messages.ts";
-import { agentFindings, remoteManagerFindings } from "../../../cli/doctor/manager-findings.ts";
-import { workflowFindings } from "../../../cli/doctor/workflows.ts";
+import { agentFindings, remoteManagerFindings } from "../../../cli/agents/doctor/managers.ts";
+import { workflowFindings } from "../../../cli/workflows/doctor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, type Session } from "../../../shared/sdk/index.ts";
 import { isLive } from "../../../shared/endpoints/client/registry.ts";

@@ -1,7 +1,7 @@
 /** A session outlives its ID tokens and closes when the sign-in ends. Uses a real provider and short-lived tokens. */
 import { rmSync } from "node:fs";
 import { type TestContext, expect, test, vi } from "vitest";
-import { userCredentials } from "../../../cli/auth/sign-in.ts";
+import { userCredentials } from "../../../cli/identity/sign-in.ts";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { type Session, type SessionEvent, connect } from "../../../shared/sdk/index.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";

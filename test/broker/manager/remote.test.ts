@@ -2,15 +2,15 @@
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { exchangeAt } from "../../../cli/auth/sign-in.ts";
-import { operatorCredentials, withClient } from "../../../cli/connection/operator.ts";
-import { resolveTarget } from "../../../cli/connection/target.ts";
+import { exchangeAt } from "../../../cli/identity/sign-in.ts";
+import { operatorCredentials, withClient } from "../../../cli/core/connection/operator.ts";
+import { resolveTarget } from "../../../cli/core/connection/target.ts";
 import {
   consumeBootstrapFile,
   registerAsEnvironment,
   registerAsPerson,
   registerAsPlatform,
-} from "../../../cli/manager/registration.ts";
+} from "../../../cli/agents/manager/registration.ts";
 import { planePaths } from "../../../launcher/state-folder.ts";
 import { claimInstance } from "../../../services/manager/instance.ts";
 import { operationsWithoutExecution } from "../../../services/manager/no-execution.ts";

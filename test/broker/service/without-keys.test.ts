@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { decodeJwt } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { lookUpAccess } from "../../../cli/mcp/access.ts";
-import type { Output } from "../../../cli/output/output.ts";
+import type { Output } from "../../../cli/core/output/output.ts";
 import { readJson } from "../../../shared/core/broker/storage/json-rows.ts";
 import { agentExchange } from "../../../shared/identity/client/agent-exchange.ts";
 import { requestBearer } from "../../../shared/identity/client/exchange.ts";

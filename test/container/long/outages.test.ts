@@ -7,8 +7,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { operatorReport } from "../../../cli/commands/console.ts";
-import { resolveTarget } from "../../../cli/connection/target.ts";
+import { operatorReport } from "../../../cli/console/commands/console.ts";
+import { resolveTarget } from "../../../cli/core/connection/target.ts";
 import { alertmanagerImage } from "../../../scripts/test/docker.ts";
 import { cli, stopAllProcesses, textsOf } from "../../support/cli.ts";
 import { type Compose, composeProject } from "../../support/compose.ts";

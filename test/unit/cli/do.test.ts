@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { chooseAgents } from "../../../cli/commands/do/agents.ts";
-import { detectTestCommand } from "../../../cli/commands/do/test-command.ts";
-import { createOutput } from "../../../cli/output/output.ts";
+import { chooseAgents } from "../../../cli/workflows/do/agents.ts";
+import { detectTestCommand } from "../../../cli/workflows/do/test-command.ts";
+import { createOutput } from "../../../cli/core/output/output.ts";
 import { cli } from "../../support/cli.ts";
 import { type Files, writeFiles } from "../../support/repository.ts";
 

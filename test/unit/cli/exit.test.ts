@@ -1,6 +1,6 @@
 /** Exit codes are a contract: each error code of the catalogue leads to exactly one. */
 import { describe, expect, test } from "vitest";
-import { Exit, UsageError, argument, exitCodeForError, parseCommaList, wholeNumber } from "../../../cli/exit.ts";
+import { Exit, UsageError, argument, exitCodeForError, parseCommaList, wholeNumber } from "../../../cli/core/exit.ts";
 import { CotalError, ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";
 import { refusal } from "../../support/refusal.ts";
 

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { parseUserJson } from "../../../cli/json-argument.ts";
+import { parseUserJson } from "../../../cli/core/json-argument.ts";
 import { wellFormedJson } from "../../../shared/core/contract/json.ts";
 import { refusal } from "../../support/refusal.ts";
 

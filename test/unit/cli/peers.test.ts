@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { peerLabels } from "../../../cli/output/peers.ts";
+import { peerLabels } from "../../../cli/messaging/format-peers.ts";
 
 test.each([
   ["a member's own actors need no owner", ["me.carol"], "me", ["carol"]],

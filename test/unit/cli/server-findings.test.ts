@@ -1,6 +1,6 @@
 /** Doctor findings for simulated broker server faults. */
 import { expect, test } from "vitest";
-import { serverFindings } from "../../../cli/doctor/server-findings.ts";
+import { serverFindings } from "../../../cli/spaces/doctor/server-findings.ts";
 import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
 
 const GOOD = {

@@ -4,18 +4,18 @@ import { text as readText } from "node:stream/consumers";
 import { ResponseBodyError } from "openid-client";
 import { SignJWT, createLocalJWKSet, importJWK } from "jose";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { findOpener } from "../../../cli/oidc/open-browser.ts";
-import { signInByBrowser } from "../../../cli/oidc/browser.ts";
-import { signInByDevice } from "../../../cli/oidc/device.ts";
-import { isInvalidGrant } from "../../../cli/oidc/errors.ts";
-import { checkIdToken } from "../../../cli/oidc/id-token.ts";
+import { findOpener } from "../../../cli/identity/oidc/open-browser.ts";
+import { signInByBrowser } from "../../../cli/identity/oidc/browser.ts";
+import { signInByDevice } from "../../../cli/identity/oidc/device.ts";
+import { isInvalidGrant } from "../../../cli/identity/oidc/errors.ts";
+import { checkIdToken } from "../../../cli/identity/oidc/id-token.ts";
 import {
   type OidcProviderOptions,
   type Tokens,
   discoverProvider,
   scopeParameters,
-} from "../../../cli/oidc/provider.ts";
-import { selectProvider } from "../../../cli/oidc/select-provider.ts";
+} from "../../../cli/identity/oidc/provider.ts";
+import { selectProvider } from "../../../cli/identity/oidc/select-provider.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { followPages } from "../../support/browsing.ts";
 import { type IdentityProvider, newSigningJwk, startIdentityProvider } from "../../support/identity-provider.ts";

@@ -1,7 +1,7 @@
 /** Untrusted text must not move the terminal cursor or reorder a line. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { indented, oneLine, table } from "../../../cli/output/text.ts";
+import { indented, oneLine, table } from "../../../cli/core/output/text.ts";
 
 /** Listed by code point, independently of the expression under test. */
 function isDangerous(character: string): boolean {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { statusFindings } from "../../../cli/doctor/compose-services.ts";
+import { statusFindings } from "../../../cli/spaces/doctor/compose-services.ts";
 import { metricsText, readStatus } from "../../../launcher/container/status.ts";
 import { containerAdvice, setupCommand } from "../../../shared/core/keys/deployment.ts";
 

@@ -7,7 +7,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { versionNotes } from "../../../cli/doctor/server-findings.ts";
+import { versionNotes } from "../../../cli/spaces/doctor/server-findings.ts";
 import { findBroker } from "../../../launcher/broker-binary.ts";
 import { releaseName } from "../../../launcher/broker-install.ts";
 import { cli } from "../../support/cli.ts";

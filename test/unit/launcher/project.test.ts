@@ -2,7 +2,7 @@ import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, w
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { ownCommand } from "../../../cli/own-command.ts";
+import { ownCommand } from "../../../cli/core/own-command.ts";
 import { findProject } from "../../../launcher/project.ts";
 
 /** Creates files, and directories for paths that end in a slash. Returns a function that makes paths absolute. */

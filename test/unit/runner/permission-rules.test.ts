@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { colourDiff } from "../../../cli/output/diff.ts";
+import { colourDiff } from "../../../cli/core/output/diff.ts";
 import { parseDefinedPersona } from "../../../services/manager/personas/defined.ts";
 import { createRedactor } from "../../../services/manager/runner/secrets/redact.ts";
 import { applyRules } from "../../../services/manager/runner/turns/rules.ts";

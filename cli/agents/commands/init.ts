@@ -1,0 +1,107 @@
+/** `cotal init`: writes a small working team and two workflows. It never overwrites a file. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Command, Option } from "commander";
+import { assetPath } from "../../../launcher/program-path.ts";
+import { installedPreset, isOnPath } from "../../../services/manager/runner/command.ts";
+import { PROGRAMS, installCommand } from "../../../services/manager/runner/programs.ts";
+import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { COMMAND_PRESETS, PRESET_NAMES, type PresetName } from "../../../shared/agents/files/persona.ts";
+import { PERSONA_FOLDER, TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
+import { offerInstall } from "../install-program.ts";
+import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
+import { Exit } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { ownCommand } from "../../core/own-command.ts";
+import { type Invocation, handle } from "../../program.ts";
+
+type InitOptions = { readonly agent?: PresetName };
+
+const TEAM = `# The agents that \`cotal team up\` keeps running.
+apiVersion: cotal/v1
+kind: Mesh
+agents:
+  coder: ${PERSONA_FOLDER}/coder.md
+  reviewer: ${PERSONA_FOLDER}/reviewer.md
+channels:
+  general:
+    subscribe: [coder, reviewer]
+    allowPublish: [coder, reviewer]
+`;
+
+const CODER =
+  "You implement changes in this project. Keep each change small, run the tests, and summarise what you did.";
+const REVIEWER =
+  "You review changes in this project for correctness and clarity. Name the file and line of each problem. Do not edit files.";
+
+const persona = (agent: PresetName, role: string, instructions: string): string => `---
+agent: ${agent}${agent === "scripted" ? " # fixed replies, no model; use gemini, opencode, qwen, claude or codex for real work" : ""}
+role: ${role}
+permissions: ask # answer its requests with cotal approvals
+---
+${instructions}
+`;
+
+export function registerInit(program: Command): void {
+  const presets = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
+  const command = program
+    .command("init [directory]")
+    .description("Write a team of two agents, a review workflow and the workflow of cotal do. Existing files are kept.")
+    .addOption(new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(presets));
+  handle<InitOptions>(command, init);
+}
+
+async function init({ options, out }: Invocation<InitOptions>, directory = "."): Promise<Exit> {
+  const { env } = process;
+  const agent = options.agent ?? installedPreset(env) ?? installedPreset(env, "vendorCommand") ?? "scripted";
+  const program = PROGRAMS[agent];
+  const missing = isOnPath(program?.program, env) ? undefined : program;
+  const install = missing && installCommand(missing).join(" ");
+  const files = {
+    [TEAM_FILE]: TEAM,
+    [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
+    [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
+    "review.js": readFileSync(assetPath("examples/workflows/review.js"), "utf8"),
+    "do.js": readFileSync(assetPath("examples/workflows/do.js"), "utf8"),
+  };
+  const created: string[] = [];
+  const kept: string[] = [];
+  for (const [name, text] of Object.entries(files)) {
+    const path = join(directory, name);
+    if (existsSync(path)) {
+      kept.push(path);
+      continue;
+    }
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text, { flag: "wx" });
+    created.push(path);
+  }
+  out.item(
+    { kind: "init", agent, created, kept, install },
+    ...created.map((path) => `Created ${oneLine(path)}`),
+    ...kept.map((path) => `Kept the existing ${oneLine(path)}`),
+  );
+  if (!created.some((path) => path.endsWith(".md"))) return Exit.Done;
+  const outcome = missing === undefined ? "installed" : await offerInstall(missing, out);
+  if (outcome === "installed") {
+    const personas = ["coder", "reviewer"].map((name) => parsePersona(persona(agent, name, ""), name).persona);
+    printLaunchFindings(out, checkInThisShell(personas, directory));
+  }
+  printNextSteps(out, agent, directory, outcome === "installed" ? undefined : install);
+  return outcome === "failed" ? Exit.Refused : Exit.Done;
+}
+
+function printNextSteps(out: Output, agent: PresetName, directory: string, install: string | undefined): void {
+  const steps = ["up --detach", "team up", "run start review.js"].map((words) => `${ownCommand(directory)} ${words}`);
+  out.lines(
+    "",
+    agent === "scripted"
+      ? "The agents are scripted: they give fixed replies and need no API key. To use a model, change agent in their files."
+      : `The agents run ${agent}, with your own sign-in or API key.`,
+    ...(install === undefined ? [] : [`They need ${PROGRAMS[agent]?.program}, which is not installed yet.`]),
+    "",
+    directory === "." ? "Next:" : `Next, in ${oneLine(directory)}:`,
+    ...[...(install === undefined ? [] : [install]), ...steps].map((step) => out.style("cyan", `  ${step}`)),
+  );
+}

@@ -1,0 +1,84 @@
+/** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
+import { groupFindings } from "../../../services/manager/personas/launch-check.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { type CliSessionOptions, withSession } from "../../core/connection/session.ts";
+import { withDaemon, withEdgeAdvice } from "../../spaces/doctor/silent-daemons.ts";
+import type { Note } from "../../spaces/doctor/server-findings.ts";
+
+export type OwnAgents = {
+  readonly findings: readonly (Finding | Note)[];
+  /** What the findings cover. Absent if nothing could be listed. */
+  readonly agents?: readonly AgentInfo[];
+  readonly brokenFiles?: number;
+};
+
+/** A user who cannot sign in, or may not spawn, gets a note. */
+export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRunning">): Promise<OwnAgents> {
+  try {
+    return await withSession({ ...options, isLongRunning: false }, async (session) => {
+      const client = agentsOf(session);
+      const listed = await withDaemon(options.target, session, "manager", () =>
+        Promise.all([client.list(), client.personas()]),
+      );
+      if (listed === undefined) return { findings: [] };
+      const [{ agents, unreachable }, { personas }] = listed;
+      const findings = [...unreachable.map(silentManager), ...agents.flatMap(agentFindings)];
+      const brokenFiles = personas.filter(({ source, problem }) => source === "file" && problem !== undefined).length;
+      return { agents, brokenFiles, findings: [...findings, ...personaFindings(personas)] };
+    });
+  } catch (thrown) {
+    const { message: cause, next = "run cotal ps" } = withEdgeAdvice(options.target, thrown);
+    if (isCode(thrown, ErrorCode.Unavailable))
+      return { findings: [{ check: "agents", level: "error", message: cause, next }] };
+    const message = `agents' warnings, programs and sign-ins were not checked: ${cause}`;
+    return { findings: [{ check: "agents", level: "note", message, next }] };
+  }
+}
+
+export const silentManager = (id: string): Finding => ({
+  check: "agents",
+  level: "warning",
+  message: `manager ${id} does not answer`,
+  next: "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
+});
+
+function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding | Note)[] {
+  const message = `${name} is ${state}${detail === undefined ? "" : `: ${detail}`}`;
+  const finding = (level: "warning" | "note", next: string): [Finding | Note] => [
+    { check: "agents", level, message, next },
+  ];
+  if (state === "paused" && /^paused (?:by|on request)/.test(detail ?? "")) {
+    return finding("note", `continue with cotal agent resume ${name}`);
+  }
+  // A pool worker that is stopped until there is work has no process.
+  if (state === "idle" && pid === undefined && detail?.startsWith("stopped until") === true) return [];
+  if (detail !== undefined || state === "paused" || state === "restarting") {
+    return finding("warning", `read cotal logs ${name}`);
+  }
+  return state === "waiting" ? finding("note", "answer its request with cotal approvals") : [];
+}
+
+function personaFindings(personas: readonly PersonaInfo[]): (Finding | Note)[] {
+  const next = "see cotal persona list";
+  const named = personas.map(({ name, problem, warnings, checks }) => {
+    const usable = checks?.filter(({ agent }) => agent !== undefined) ?? [];
+    const findings = (usable.length > 0 ? usable : (checks ?? [])).flatMap((check) => check.findings);
+    if (problem !== undefined) {
+      findings.push({ level: "warning", about: "file", message: problem, next: "correct the file" });
+    } else if (checks === undefined) {
+      findings.push({ level: "note", about: "launch", message: "not checked", next: "upgrade the manager" });
+    }
+    if (warnings.length > 0) findings.push({ level: "note", about: "file", message: "the file has warnings", next });
+    return [name, findings] as const;
+  });
+  return groupFindings(named).map((finding) => ({
+    check: "personas",
+    level: finding.level,
+    message: finding.message,
+    next: finding.next,
+  }));
+}

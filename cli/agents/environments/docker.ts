@@ -1,0 +1,122 @@
+/**
+ * Provides environments as Docker containers, through the `docker` command.
+ *
+ * Invariants
+ * 1. The bootstrap file travels on standard input, so it is in no argument list and not in the container's settings.
+ * 2. A container stops at its expiry, or after five minutes without a bootstrap file, even if its creator was killed.
+ */
+import { execFile } from "node:child_process";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { oneLine } from "../../core/output/text.ts";
+import type { EnvironmentInfo, EnvironmentProvider, EnvironmentRequest } from "./provider.ts";
+
+export type DockerOptions = {
+  readonly image: string;
+  readonly network: string;
+  readonly memory: string;
+  readonly cpus: string;
+  /** An absolute path to mount as the agent's workspace. */
+  readonly workspace?: string | undefined;
+  /** The URL of a broker that a new container must be able to reach. */
+  readonly broker?: string | undefined;
+};
+
+export const DOCKER_DEFAULTS: DockerOptions = { image: "cotal:local", network: "bridge", memory: "2g", cpus: "1" };
+
+const LABEL = "ai.cotal.environment";
+const FILES = "/run/cotal";
+const BOOTSTRAP = `${FILES}/bootstrap.json`;
+/** Linux capabilities that the manager needs to run the agent as another user. The agent itself has none. */
+const CAPABILITIES = ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"];
+/** Includes pulling the image. */
+const TIMEOUT_MS = 600_000;
+
+const ENTRY = [
+  `timeout 300 sh -c 'until [ -e ${BOOTSTRAP} ]; do sleep 0.1; done' &&`,
+  `exec cotal manager guest ${BOOTSTRAP} --data /managed --workspace /workspace --personas ${FILES}`,
+].join(" ");
+const DEFAULT_PORTS: Readonly<Record<string, string>> = { "ws:": "80", "wss:": "443" };
+const TRY_CONNECT = `const end = (result) => { console.log(result); process.exit(); };
+setTimeout(end, 10000, "timed out");
+net.connect(+process.argv[2], process.argv[1], () => end("connected")).on("error", (error) => end(error.code));`;
+const WRITE_FILE = `umask 077 && mkdir -p ${FILES} && cat > "$1.tmp" && mv "$1.tmp" "$1"`;
+
+export const containerName = (id: string): string => `cotal-${id}`;
+
+/** `scope` is a label that distinguishes this space's containers from those of other spaces on the same engine. */
+export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DEFAULTS): EnvironmentProvider {
+  const write = (id: string, path: string, text: string) =>
+    docker(["exec", "--interactive", containerName(id), "sh", "-c", WRITE_FILE, "sh", path], text);
+  return {
+    create: async (request) => {
+      await docker(runArguments(scope, request, options));
+      if (options.broker !== undefined) await assertReachable(request.id, options.broker, options.network);
+    },
+    start: async (id, { personaName, persona, bootstrap }) => {
+      await write(id, `${FILES}/${personaName}.md`, persona);
+      await write(id, BOOTSTRAP, bootstrap);
+    },
+    list: async () => {
+      const format = [
+        ...["id", "manager", "agent", "expires"].map((key) => `{{.Label "${LABEL}.${key}"}}`),
+        "{{.State}}",
+      ].join(" ");
+      const { stdout } = await docker(["ps", "--all", `--filter=label=${LABEL}.scope=${scope}`, `--format=${format}`]);
+      return stdout.split("\n").filter(Boolean).map(parseListed);
+    },
+    output: async (id) => {
+      const { stdout, stderr } = await docker(["logs", "--tail=5", containerName(id)]);
+      return (stdout + stderr).trim();
+    },
+    destroy: async (id) => void (await docker(["rm", "--force", "--volumes", containerName(id)])),
+  };
+}
+
+/** Without this, a wrong network would show only as a manager that never registers. */
+async function assertReachable(id: string, broker: string, network: string): Promise<void> {
+  const { protocol, hostname, port } = new URL(broker.includes("://") ? broker : `nats://${broker}`);
+  const address = [hostname.replace(/^\[|\]$/g, ""), port || (DEFAULT_PORTS[protocol] ?? "4222")];
+  const { stdout } = await docker(["exec", containerName(id), "node", "-e", TRY_CONNECT, "--", ...address]);
+  if (stdout.trim() === "connected") return;
+  const next =
+    network === "host"
+      ? "in Docker Desktop, turn on host networking under Settings, Resources, Network; or pass --network, --broker and --exchange"
+      : "pass --broker and --exchange with the addresses on that network, or choose another --network";
+  const message = `a container on the network ${network} cannot reach the broker at ${address.join(":")} (${stdout.trim()})`;
+  throw new CotalError(ErrorCode.Unavailable, message, { next });
+}
+
+function parseListed(line: string): EnvironmentInfo {
+  const [id = "", manager = "", agent = "", expires, state = ""] = line.split(" ");
+  return { id, manager, agent, expires: Number(expires), state };
+}
+
+function runArguments(scope: string, request: EnvironmentRequest, options: DockerOptions): string[] {
+  const { id, manager, agent, expires, variables } = request;
+  const { image, network, memory, cpus, workspace } = options;
+  const seconds = Math.max(1, expires - Math.floor(Date.now() / 1000));
+  return [
+    ["run", "--detach", "--init", "--no-healthcheck", `--name=${containerName(id)}`, `--network=${network}`],
+    ["--user=root", "--security-opt=no-new-privileges", "--cap-drop=ALL"],
+    CAPABILITIES.map((name) => `--cap-add=${name}`),
+    [`--memory=${memory}`, `--cpus=${cpus}`, "--pids-limit=2048"],
+    Object.entries({ scope, id, manager, agent, expires }).map(([key, value]) => `--label=${LABEL}.${key}=${value}`),
+    // Given only a name, Docker takes the value from its own environment.
+    variables.map((name) => `--env=${name}`),
+    workspace === undefined ? [] : [`--volume=${workspace}:/workspace`],
+    ["--entrypoint=timeout", "--", image, "--kill-after=15", String(seconds), "sh", "-c", ENTRY],
+  ].flat();
+}
+
+function docker(args: readonly string[], input = ""): Promise<{ readonly stdout: string; readonly stderr: string }> {
+  return new Promise((resolve, reject) => {
+    const child = execFile("docker", args, { timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
+      if (error === null) return resolve({ stdout, stderr });
+      const why = error.code === "ENOENT" ? "the command is not installed" : oneLine(stderr.trim()).slice(0, 500);
+      const next = "check that Docker is running and has the image; see docs/operations/environments.md";
+      reject(new CotalError(ErrorCode.FailedPrecondition, `docker ${args[0]} failed: ${why}`, { next }));
+    });
+    // A broken pipe means that the command has exited, which is reported above.
+    child.stdin?.on("error", () => undefined).end(input);
+  });
+}

@@ -1,0 +1,192 @@
+/**
+ * `cotal restore`: recreates a space from a backup. It verifies the files, generates new keys, writes the data,
+ * verifies it by reading it back, hands the space to its services, and runs the doctor's checks.
+ *
+ * Invariant: the space is not served until its data is verified. A run interrupted before then starts over.
+ */
+import { randomBytes } from "node:crypto";
+import { mkdirSync, rmSync } from "node:fs";
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import { z } from "zod";
+import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
+import { readManifest, verifyFolder } from "../../../shared/backup/folder.ts";
+import type { Manifest } from "../../../shared/backup/format.ts";
+import { type RestoreReport, restoreSpace } from "../../../shared/backup/restore-space.ts";
+import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { withBroker } from "../../../launcher/broker-only.ts";
+import { takeLock } from "../../../launcher/lock.ts";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { recordRestoredSpace } from "../../../launcher/project-spaces.ts";
+import { DEFAULT_PORT, readSavedSettings, writeSavedSettings } from "../../../launcher/state-folder.ts";
+import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { diagnose } from "../../spaces/doctor/diagnosis.ts";
+import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
+import { printFinding } from "../../spaces/doctor/findings.ts";
+import { backupConnectOptions } from "../connection.ts";
+import type { Output } from "../../core/output/output.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { waitForSpace } from "../../core/connection/wait-for-space.ts";
+import { type Target, resolveTarget, stateOf } from "../../core/connection/target.ts";
+import { table } from "../../core/output/text.ts";
+import { examples } from "../../core/output/help.ts";
+
+type RestoreOptions = { readonly port?: number; readonly replicas?: 1 | 3; readonly wait: boolean };
+
+export function registerRestore(program: Command): void {
+  const command = program
+    .command("restore <folder>")
+    .description("Restore a space from a backup. The broker must not already have a space of that name.")
+    .addHelpText("after", examples("restore ./main-backup --state ./new-state"))
+    .option(
+      "--port <n>",
+      "broker port, if no broker is running in the state directory",
+      wholeNumber("--port", 1, 65_535),
+    )
+    .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", parseReplicas)
+    .option("--no-wait", "do not wait for the services to open the space");
+  handle<RestoreOptions>(command, restore);
+}
+
+async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  const folder = resolve(path);
+  const manifest = readManifest(folder);
+  if (options.space !== undefined && options.space !== manifest.space) {
+    throw new UsageError(`the backup is of space ${manifest.space}, but --space is ${options.space}`, {
+      next: "remove --space; a restore cannot rename a space",
+    });
+  }
+  const state = stateOf(options);
+  assertCompatibleMode(state, manifest);
+  out.note("Verifying the backup.");
+  await verifyFolder(folder);
+  const target = { ...resolveTarget(options), space: manifest.space };
+  mkdirSync(trustPaths(state).spaces, { recursive: true, mode: 0o700 });
+  const lock = await takeLock(trustPaths(state).spaces);
+  if (lock === undefined) throw restoreInProgress(state);
+  try {
+    if (options.server === undefined) recordRestoredSpace(state, manifest.space, ".");
+    if (options.server !== undefined || runningPlane(state) !== undefined) {
+      printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
+      if (!options.wait) return Exit.Done;
+      return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);
+    }
+    const port = options.port ?? readSavedSettings(state)?.port ?? DEFAULT_PORT;
+    const result = await withBroker(state, port, (server) => restoreData(invocation, server, folder, manifest));
+    writeSavedSettings(state, { v: 1, port, auth: readSavedSettings(state)?.auth ?? manifest.auth });
+    printReport(out, manifest, result);
+    out.note(`Start the space with cotal up --space ${manifest.space} --state ${state}, then run cotal doctor.`);
+    return Exit.Done;
+  } finally {
+    await lock.release();
+  }
+}
+
+const TrustResult = z.union([
+  z.looseObject({ phase: z.literal("proved") }),
+  z.looseObject({ phase: z.literal("writing"), creds: z.string(), owner: z.string() }),
+]);
+
+/**
+ * Writes and verifies the data, then gives the services their keys. If an interrupted run has already verified the data
+ * (phase `proved`), only the last step runs and the result is `undefined`.
+ */
+async function restoreData(
+  { options, out }: Invocation<RestoreOptions>,
+  server: string,
+  folder: string,
+  manifest: Manifest,
+): Promise<RestoreReport | undefined> {
+  const { space, auth, digest } = manifest;
+  const trustArgs = { state: stateOf(options), space, server, auth };
+  const trustResult = TrustResult.parse(await runTrust(TrustCommand.Restore, { ...trustArgs, folder, digest }));
+  let result: RestoreReport | undefined;
+  if (trustResult.phase === "writing") {
+    const credential = readCredsFile(trustResult.creds);
+    rmSync(trustResult.creds);
+    const connection = await openConnection(backupConnectOptions(server, credential, { kind: "bounded", attempts: 3 }));
+    try {
+      result = await restoreSpace({
+        nc: connection.nc,
+        folder,
+        manifest,
+        systemOwner: trustResult.owner,
+        replicas: options.replicas ?? manifest.replicas,
+        random: randomBytes,
+        now: Date.now,
+        onStep: (step, count) => out.note(`${step}: ${count}`),
+      });
+    } finally {
+      await connection.close();
+    }
+  }
+  await runTrust(TrustCommand.Restored, trustArgs);
+  return result;
+}
+
+function parseReplicas(text: string): 1 | 3 {
+  const replicas = wholeNumber("--replicas", 1, 3)(text);
+  if (replicas === 1 || replicas === 3) return replicas;
+  throw new UsageError("--replicas must be 1 or 3");
+}
+
+/** A state directory's auth mode is fixed. Only `user` mode can also host spaces of another mode. */
+function assertCompatibleMode(state: string, { auth }: Manifest): void {
+  const existing = readSavedSettings(state)?.auth;
+  if (existing === undefined || existing === auth || existing === "user") return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `${state} uses auth mode ${existing}, but the backup uses ${auth}`,
+    "choose a new state directory with --state DIR",
+  );
+}
+
+function restoreInProgress(state: string): CotalError {
+  return notExecuted(ErrorCode.AlreadyExists, `another restore is running in ${state}`, "wait for it to finish");
+}
+
+/** Waits for the services to open the space, then runs the doctor's checks. */
+async function checkRestoredSpace(out: Output, target: Target, local: boolean): Promise<Exit> {
+  await waitForSpace(target).catch((thrown: unknown) => {
+    throw notYetServed(target.space, thrown);
+  });
+  const { findings } = await diagnose(target, local);
+  for (const finding of findings) printFinding(out, finding);
+  return findings.length === 0 ? Exit.Done : Exit.Findings;
+}
+
+function notYetServed(space: string, thrown: unknown): CotalError {
+  const { code, message } = toCotalError(thrown);
+  return new CotalError(
+    code,
+    `${space} was restored and verified, but its services cannot be reached from here: ${message}`,
+    {
+      next: "do not restore again; start the services, then run cotal doctor on the auth service's machine",
+    },
+  );
+}
+
+function printReport(out: Output, { space, auth, ended, digest }: Manifest, result: RestoreReport | undefined): void {
+  const { messages = {}, ...counts } = result ?? {};
+  const rows = Object.entries({ ...messages, ...counts }).map(([name, count]): [string, string] => [
+    COUNT_LABELS[name] ?? name,
+    String(count),
+  ]);
+  out.item(
+    { kind: "restored", space, digest, takenAt: new Date(ended).toISOString(), ...result },
+    ...table([["restored", space], ["as of", new Date(ended).toISOString()], ...rows]),
+  );
+  out.note(
+    `Old credentials no longer work. ${auth === "user" ? "Users must sign in again, and managed agents need new secrets." : "Mint each agent again; the first mint under its name keeps its inbox."}`,
+    "Repeat any revocations made after the backup, and assign endpoint names again.",
+  );
+}
+
+const COUNT_LABELS: Readonly<Record<string, string>> = {
+  copiesLeft: "copies skipped",
+  reserved: "lifecycles retired",
+  enrolled: "actors re-enrolled",
+};

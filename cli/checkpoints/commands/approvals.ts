@@ -1,0 +1,114 @@
+/** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
+import type { Command } from "commander";
+import { type Approval, type Approvals, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { LATEST_DEADLINE } from "../../../shared/checkpoints/contract/shapes.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { memberCredentials } from "../../identity/identity.ts";
+import { withSession } from "../../core/connection/session.ts";
+import { Exit, UsageError } from "../../core/exit.ts";
+import { jsonArgument } from "../../core/json-argument.ts";
+import { colourDiff } from "../../core/output/diff.ts";
+import { examples } from "../../core/output/help.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+import { formatAge, withIsoTimestamps } from "../../core/output/time.ts";
+import { type Invocation, handle } from "../../program.ts";
+
+type AnswerOptions = { readonly value?: string; readonly note?: string; readonly always?: boolean };
+
+export function registerApprovals(program: Command): void {
+  const command = program
+    .command("approvals [id]")
+    .description("List the requests from agents, workflows and endpoints that wait for your answer, or show one.")
+    .addHelpText("after", examples("approvals", "approvals 3f9c01ab77e2 --json"));
+  handle<object>(command, list);
+}
+
+export function registerApprove(program: Command): void {
+  const command = program
+    .command("approve <id>")
+    .description("Approve a request listed by cotal approvals. Only the first answer counts.")
+    .addHelpText("after", examples("approve 3f9c01ab77e2", `approve 3f9c01ab77e2 --value '{"replicas":2}'`))
+    .option("--value <json>", "the answer, if the request has a schema: JSON, @FILE, or - for standard input")
+    .option("--always", "also allow this agent to run exactly this command from now on")
+    .option("--note <text>", "a comment to store with the answer");
+  handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "approve", id));
+}
+
+export function registerDeny(program: Command): void {
+  const command = program
+    .command("deny <id>")
+    .description("Deny a request listed by cotal approvals. Only the first answer counts.")
+    .addHelpText("after", examples("deny 3f9c01ab77e2 --note 'wait for the review'"))
+    .option("--note <text>", "a reason to store with the answer, which an agent that asked is told");
+  handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "deny", id));
+}
+
+async function withApprovals<T>(
+  { options, out, target: getTarget }: Invocation<object>,
+  run: (approvals: Approvals) => Promise<T>,
+): Promise<T> {
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  return withSession({ target, credentials, out, isLongRunning: false }, (session) => run(approvalsOf(session)));
+}
+
+async function list(invocation: Invocation<object>, id?: string): Promise<Exit> {
+  const { out } = invocation;
+  const found = await withApprovals(invocation, async (approvals) =>
+    id === undefined ? approvals.list() : [await approvals.get(id)],
+  );
+  for (const approval of found) print(out, approval);
+  out.note(
+    found.length === 0 ? "Nothing is waiting for your approval." : "Answer with cotal approve ID or cotal deny ID.",
+  );
+  return Exit.Done;
+}
+
+/** Nothing is shortened, because the person must see everything that they approve. */
+function print(out: Output, { id, endpoint, token, approval, schema, createdAt, deadline }: Approval): void {
+  const { prompt, source, approver, details } = approval;
+  const from = source === undefined ? endpoint : `${endpoint} (${oneLine(source)})`;
+  const field = (label: string, value: unknown): string[] =>
+    value === undefined ? [] : [`  ${label}: ${oneLine(JSON.stringify(value))}`];
+  // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
+  const isToolCall = endpoint === EndpointName.Manager;
+  const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
+  const expiry = deadline < LATEST_DEADLINE ? `expires in ${formatAge(deadline - Date.now())}` : "does not expire";
+  out.item(
+    { kind: "approval", id, endpoint, token, ...approval, schema, ...times },
+    `${out.style("bold", id)}  from ${from}, ${expiry}`,
+    `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
+    ...field("details", isToolCall ? undefined : details),
+    ...field("approver", approver),
+    ...field("schema of --value", schema),
+  );
+}
+
+export function canApproveAlways({ endpoint, approval: { details } }: Approval): boolean {
+  return endpoint === EndpointName.Manager && isObject(details) && "command" in details && details["once"] !== true;
+}
+
+async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "deny", id = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  const always = options.always === true;
+  if (always && options.value !== undefined) throw new UsageError("--always and --value cannot be used together");
+  const response = { value: always ? { always } : await jsonArgument("--value", options.value), note: options.note };
+  const { endpoint, token, state } = await withApprovals(invocation, async (approvals) => {
+    const approval = await approvals.get(id);
+    if (always && !canApproveAlways(approval)) {
+      throw new UsageError("this request can only be approved once", {
+        next: "leave out --always, which is for an agent's command in a known directory that no rule asks about",
+      });
+    }
+    if (verb === "approve" && approval.schema !== undefined && response.value === undefined) {
+      throw new UsageError("this request needs a value as its answer", {
+        next: `pass --value with JSON that matches the schema shown by cotal approvals ${id}`,
+      });
+    }
+    return approvals[verb](approval, response);
+  });
+  out.item({ kind: "answered", id, endpoint, token, state }, `${verb === "approve" ? "Approved" : "Denied"} ${id}.`);
+  return Exit.Done;
+}

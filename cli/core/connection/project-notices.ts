@@ -1,0 +1,80 @@
+/** Tells the user when a command reaches agents that work outside the current project. */
+import { existsSync } from "node:fs";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/project-spaces.ts";
+import { findProject, realPath, searchPath } from "../../../launcher/project.ts";
+import type { Output } from "../output/output.ts";
+import { oneLine, table } from "../output/text.ts";
+import { type CommonOptions, type Target, choosesSpace } from "./target.ts";
+
+export function warn(out: Output, message: string, next: string): void {
+  out.notice({ kind: "warning", message, next }, oneLine(`Warning: ${message}; ${next}`));
+}
+
+/** Returns where the space's agents work, if this state directory's launcher runs their manager and has recorded it. */
+export function localWorkspace({
+  state,
+  space,
+  server,
+}: Pick<Target, "state" | "space" | "server">): string | undefined {
+  const plane = runningPlane(state);
+  if (plane?.manager === undefined || plane.server !== server) return undefined;
+  const { workspace, directory } = plane.manager;
+  if (workspace !== undefined) return realPath(workspace.replaceAll("{space}", space));
+  return projectOf(state, space)?.directory ?? directory;
+}
+
+/** Whether the directory belongs to the current project or, outside any project, contains the current directory. */
+export function isInCurrentProject(directory: string): boolean {
+  const project = findProject(".");
+  if (project === undefined) return searchPath(".").includes(realPath(directory));
+  return existsSync(directory) && findProject(directory) === project;
+}
+
+/** `agents` is a plural noun, such as `the team's agents`. */
+export function noteOtherDirectory(out: Output, agents: string, directory: string): void {
+  if (isInCurrentProject(directory)) return;
+  const message = `${agents} work in ${directory}, not here`;
+  out.notice({ kind: "notice", about: "project", message }, oneLine(`Note: ${message}.`));
+}
+
+/** For the workspace of a manager on this machine. */
+export function noteOtherWorkspace(out: Output, space: string, workspace: string): void {
+  if (existsSync(workspace)) return noteOtherDirectory(out, `the agents of space ${space}`, workspace);
+  warn(out, `the project of space ${space}, ${workspace}, does not exist`, "run the command in a project's directory");
+}
+
+type ListedProject = { readonly space: string; readonly project: string };
+
+/** Lists the running spaces that have a project. A damaged record must not keep `cotal down` from working. */
+export function listProjects(state: string): ListedProject[] {
+  try {
+    const server = runningPlane(state)?.server ?? "";
+    return projectSpaces(state).flatMap(({ space }) => {
+      const project = localWorkspace({ state, space, server });
+      return project === undefined ? [] : { space, project };
+    });
+  } catch {
+    return [];
+  }
+}
+
+export function projectTable(projects: readonly ListedProject[]): string[] {
+  return table(
+    projects.map(({ space, project }) => [`  ${space}`, oneLine(project), existsSync(project) ? "" : "(missing)"]),
+  );
+}
+
+/** Warns if a project that has no space yet falls back to the space of another. */
+export function warnOfOtherProject(out: Output, options: CommonOptions, { state, space }: Target): void {
+  if (choosesSpace(options)) return;
+  const manager = runningPlane(state)?.manager;
+  if (manager === undefined || manager.workspace !== undefined) return;
+  const other = projectOf(state, space)?.directory;
+  if (other === undefined || findProject(".") === undefined || spaceOfDirectory(state, ".") !== undefined) return;
+  warn(
+    out,
+    `this project has no space yet, so the command uses space ${space} of ${other}`,
+    `add one with cotal up --detach, or pass --space ${space}`,
+  );
+}

@@ -1,0 +1,75 @@
+/** Adds a project's space to the running broker, the first time that agents or runs are started in the project. */
+import { existsSync } from "node:fs";
+import { storedAgents } from "../../../launcher/managed-agents.ts";
+import { unusedSettings } from "../../../launcher/manager-start.ts";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../../launcher/project-spaces.ts";
+import { findProject } from "../../../launcher/project.ts";
+import { knownSpaces } from "../../../launcher/state-folder.ts";
+import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { storedAuthMode } from "../../../shared/identity/keys/space-file.ts";
+import type { Output } from "../output/output.ts";
+import { oneLine } from "../output/text.ts";
+import { warn } from "./project-notices.ts";
+import { type CommonOptions, choosesSpace, resolveTarget, stateOf } from "./target.ts";
+import { waitForSpace } from "./wait-for-space.ts";
+
+const RESTART = "run cotal down, then cotal up here; that restarts the agents of every project";
+
+/**
+ * Makes sure that the current project has a space, which `resolveTarget` then selects. Does nothing if the broker runs
+ * no agents in projects. Repeating it completes an interrupted call. Returns whether it added the space.
+ */
+export async function addProjectSpace(state: string, out: Output): Promise<boolean> {
+  const plane = runningPlane(state);
+  if (plane?.manager === undefined || plane.manager.workspace !== undefined) return false;
+  const project = findProject(".");
+  const own = spaceOfDirectory(state, ".");
+  if (own !== undefined && !existsSync(own.record.directory)) {
+    const message = `this project has moved from ${own.record.directory}, where space ${own.space} still expects it`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, RESTART);
+  }
+  const space = own?.space ?? (project === undefined ? undefined : claimSpace(state, project, { isPending: true }));
+  const record = space === undefined ? undefined : projectOf(state, space);
+  if (space === undefined || record === undefined) return false;
+  const exists = storedAuthMode(state, space) !== undefined;
+  if (exists && record.isPending !== true) return false;
+
+  out.note(`Adding the space ${space} for the project ${oneLine(record.directory)}.`);
+  await runTrust(TrustCommand.Space, { state, space, server: plane.server, auth: "user" });
+  await waitForSpace(resolveTarget({ state, space, server: plane.server }));
+  updateProject(state, space, { ...record, isPending: undefined });
+  return true;
+}
+
+/** Call this before starting agents or runs. It adds the project's space, unless the options choose another. */
+export async function enterProject(options: CommonOptions, out: Output): Promise<void> {
+  const state = stateOf(options);
+  if (choosesSpace(options) || !(await addProjectSpace(state, out))) return;
+  warnOfUnusedSettings(out, state);
+  warnOfEarlierAgents(out, state, resolveTarget(options).space);
+}
+
+/** The manager keeps the environment and options of the `cotal up` that started it. */
+export function warnOfUnusedSettings(out: Output, state: string, personas?: string): void {
+  const manager = runningPlane(state)?.manager;
+  const names = manager === undefined ? [] : unusedSettings(manager, personas);
+  if (names.length === 0) return;
+  warn(
+    out,
+    `agents do not get your ${names.join(", ")}, because they keep the settings of the first cotal up`,
+    RESTART,
+  );
+}
+
+/** Points out agents that work in the space's project, but that its commands no longer list. */
+export function warnOfEarlierAgents(out: Output, state: string, space: string): void {
+  const project = projectOf(state, space)?.directory;
+  if (project === undefined) return;
+  for (const other of knownSpaces(state).filter((name) => projectOf(state, name)?.directory !== project)) {
+    const names = storedAgents(state, other).flatMap(({ name, cwd }) => (findProject(cwd) === project ? name : []));
+    if (names.length === 0) continue;
+    warn(out, `space ${other} also has agents in this project: ${names.join(", ")}`, `see cotal ps --space ${other}`);
+  }
+}

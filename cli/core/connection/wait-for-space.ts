@@ -1,0 +1,87 @@
+/** Waits for the services to start serving a newly added space. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { servesSpace } from "../../../launcher/readyz.ts";
+import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { DAEMONS, type DaemonName, daemonsFor } from "../../../shared/identity/keys/daemons.ts";
+import { type CommandClient, operatorCredentials, withClient } from "./operator.ts";
+import { checkLocalExchange } from "../../identity/sign-in.ts";
+import { notRunningError } from "./connect.ts";
+import type { Target } from "./target.ts";
+
+/** Services normally pick up a new space within this time. */
+const USUAL_WAIT_MS = 10_000;
+/** Allows for a busy machine. */
+const READY_TIMEOUT_MS = 60_000;
+
+/** Returns the space's settings once it is ready for use. Each daemon finds a new space on its own schedule. */
+export async function waitForSpace(target: Target): ReturnType<CommandClient["reads"]["space"]> {
+  const reply = await retry(() => withClient(target, operatorCredentials(target), ({ reads }) => reads.space()));
+  const { auth } = reply.settings;
+  // A space with sign-in is not usable until its token exchange responds too.
+  if (auth === "user") await retry(() => checkLocalExchange(target), { isRetryable: () => true });
+  if (runningPlane(target.state)?.server === target.server) {
+    await retry(() => assertLocalDaemonsServe(target, daemonsFor(auth)));
+  } else {
+    await waitBrieflyForDelivery(target);
+  }
+  return reply;
+}
+
+/** `cotal up` is ready a moment before its optional daemons are. Does nothing if the launcher does not run this one. */
+export async function waitForLocalDaemon(target: Target, daemon: DaemonName): Promise<void> {
+  if (runningPlane(target.state)?.server !== target.server) return;
+  await retry(() => assertLocalDaemonsServe(target, [daemon]), { timeoutMs: USUAL_WAIT_MS });
+}
+
+/** A daemon serves a space a moment before it has registered there. Until then, `describe` is unavailable. */
+export function retryWhileRegistering<T>(target: Target, daemon: DaemonName, read: () => Promise<T>): Promise<T> {
+  const plane = runningPlane(target.state);
+  const isLaunched = plane?.server === target.server && plane.daemons?.includes(daemon) === true;
+  return isLaunched ? retry(read, { timeoutMs: USUAL_WAIT_MS }) : read();
+}
+
+async function assertLocalDaemonsServe(
+  { state, space }: Target,
+  daemons: ReturnType<typeof daemonsFor>,
+): Promise<void> {
+  const plane = runningPlane(state);
+  if (plane === undefined) throw notRunningError(state);
+  for (const daemon of daemons.filter((name) => plane.daemons?.includes(name))) {
+    const port = plane.children.find(({ name }) => name === daemon)?.health;
+    if (port !== undefined && (await servesSpace(port, space))) continue;
+    throw new CotalError(
+      ErrorCode.Unavailable,
+      `space ${space} exists, but the ${DAEMONS[daemon].title} is not serving it`,
+      { next: "run cotal status to see what it is waiting for" },
+    );
+  }
+}
+
+/**
+ * For daemons that `cotal up` did not start. Every failure of the read is ignored: there may be no delivery service,
+ * and the space has already been created or restored.
+ */
+async function waitBrieflyForDelivery(target: Target): Promise<void> {
+  await withClient(target, operatorCredentials(target), ({ reads }) =>
+    retry(() => reads.channels(), { timeoutMs: USUAL_WAIT_MS }).catch(() => undefined),
+  );
+}
+
+const isUnavailable = (thrown: unknown): boolean =>
+  thrown instanceof CotalError && thrown.code === ErrorCode.Unavailable;
+
+async function retry<T>(
+  attempt: () => Promise<T>,
+  { isRetryable = isUnavailable, timeoutMs = READY_TIMEOUT_MS } = {},
+): Promise<T> {
+  const deadline = performance.now() + timeoutMs;
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (thrown) {
+      if (!isRetryable(thrown) || performance.now() > deadline) throw thrown;
+      await sleep(200);
+    }
+  }
+}

@@ -1,0 +1,34 @@
+/** `cotal endpoint assign`: the operator permanently assigns an endpoint name to an owner (§13.2). */
+import type { Command } from "commander";
+import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
+import { EndpointAssignAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { endpointName } from "./endpoints.ts";
+import { examples } from "../../core/output/help.ts";
+
+type AssignOptions = { readonly owner: string };
+
+export function registerEndpoint(program: Command): void {
+  const endpoint = program.command("endpoint").description("Assign endpoint names to owners.");
+  handle<AssignOptions>(
+    endpoint
+      .command("assign")
+      .description("Permanently assign an endpoint name to an owner, whose actors may then serve it.")
+      .addHelpText("after", examples("endpoint assign com.acme.deploy --owner acme"))
+      .argument("<name>", "reverse-DNS name, such as com.acme.deploy")
+      .requiredOption("--owner <owner>", "owner token, or the owner label used with cotal mint"),
+    assign,
+  );
+}
+
+async function assign({ options, out, target: getTarget }: Invocation<AssignOptions>, name = ""): Promise<void> {
+  const target = getTarget();
+  const args = { endpoint: endpointName(name), owner: options.owner };
+  const assigned = await withClient(target, operatorCredentials(target), (client) =>
+    client.ask(ProvisionerCommand.EndpointAssign, args, EndpointAssignAnswer),
+  );
+  out.item({ kind: "assigned", ...assigned }, `Assigned ${assigned.endpoint} to ${options.owner}.`);
+  out.note("To let an actor serve it, pass --capability serve to cotal mint or cotal actor grant.");
+  out.note("With sign-in, its owner can instead approve it as a service: see cotal service --help.");
+}

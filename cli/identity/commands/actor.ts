@@ -1,0 +1,348 @@
+/** `cotal actor`: manages actors and their permissions in a space with sign-in. */
+import type { Command } from "commander";
+import type { z } from "zod";
+import { AuthCommand } from "../../../shared/core/contract/command-names.ts";
+import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { type Principal, dotForm, parseDotForm, principal } from "../../../shared/core/contract/principals.ts";
+import { roleDurable } from "../../../shared/core/contract/names.ts";
+import { checkName } from "../../../shared/messaging/contract/presence.ts";
+import {
+  CAPABILITY_WORDS,
+  grantedCapabilities,
+  parseCapability,
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import {
+  ActorAnswer,
+  ActorListAnswer,
+  ActorRevokeAnswer,
+  type NarrowingProgress,
+  RetireLifecycleAnswer,
+  TakeoverLifecycleAnswer,
+  type PublicActor,
+} from "../../../shared/identity/contract/shapes.ts";
+import { patternArgument } from "../../messaging/channel-names.ts";
+import { Exit, UsageError, argument, parseCommaList, collectList } from "../../core/exit.ts";
+import { adminCredentials } from "../identity.ts";
+import { withClient } from "../../core/connection/operator.ts";
+import type { Item, Output } from "../../core/output/output.ts";
+import { withProgressNotice } from "../../core/output/progress-notice.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { OWN_ACTOR, assertUsesSignIn, exchangeOnce } from "../sign-in.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { oneLine, tableWithHeader } from "../../core/output/text.ts";
+import { type PeerLabels, peerLabels } from "../../messaging/format-peers.ts";
+import { examples } from "../../core/output/help.ts";
+
+type PermissionOptions = {
+  readonly subscribe?: string[];
+  readonly publish?: string[];
+  readonly role?: string;
+  readonly capability?: string[];
+};
+type GrantOptions = PermissionOptions & { readonly name?: string };
+type ListOptions = { readonly owner?: string };
+type RetireOptions = { readonly uid?: string };
+
+/** Help for `--capability`, shared with `cotal mint`. */
+export const CAPABILITY_HELP =
+  "capabilities, comma-separated or repeated: an endpoint (com.example.echo or com.example.echo:audit; append @all " +
+  `to allow scatter) or one of ${CAPABILITY_WORDS.join(", ")}`;
+
+export function registerActor(program: Command): void {
+  const actor = program
+    .command("actor")
+    .description("Manage actors in a space with sign-in. <who> is one of your own actors, or OWNER.ACTOR.");
+  const grant = addPermissionOptions(
+    actor
+      .command("grant <who>")
+      .description("Set an actor's permissions. Omitted permissions are removed.")
+      .addHelpText(
+        "after",
+        examples("actor grant reviewer --subscribe general,reviews --publish reviews --role review"),
+      ),
+  ).option("--name <name>", "display name (default: the actor)");
+  handle<GrantOptions>(grant, grantActor);
+  const narrow = addPermissionOptions(
+    actor
+      .command("narrow <who>")
+      .description("Reduce an actor's permissions. Omitted permissions are unchanged.")
+      .addHelpText("after", examples("actor narrow reviewer --subscribe reviews", "actor narrow reviewer --role ''")),
+  );
+  handle<PermissionOptions>(narrow, narrowActor);
+  handle(
+    actor.command("revoke <who>").description("Revoke an actor's grant, disconnect it and reject new connections."),
+    revokeActor,
+  );
+  const retire = actor
+    .command("retire <who>")
+    .description("Retire an actor permanently and delete its inbox. Fails unless it is verified to be disconnected.")
+    .option("--uid <uid>", "lifecycle to retire (default: the current one)");
+  handle<RetireOptions>(retire, retireActor);
+  handle(
+    actor.command("rotate <who>").description("Sign an actor out everywhere. It keeps its permissions and inbox."),
+    rotateActor,
+  );
+  const list = actor
+    .command("list")
+    .description("List actors and their permissions.")
+    .option("--owner <token>", "list only this owner's actors");
+  handle<ListOptions>(list, listActors);
+}
+
+function addPermissionOptions(command: Command): Command {
+  return command
+    .option("--subscribe <channels>", "comma-separated channels it may read", parseCommaList)
+    .option("--publish <channels>", "comma-separated channels it may post to", parseCommaList)
+    .option("--role <role>", "role whose requests it handles")
+    .option("--capability <names>", CAPABILITY_HELP, collectList);
+}
+
+async function grantActor(invocation: Invocation<GrantOptions>, who = ""): Promise<void> {
+  const { options, out } = invocation;
+  const name = options.name === undefined ? undefined : argument(() => checkName(options.name ?? ""));
+  const { role, ...permissions } = parsePermissions(out, options);
+  argument(() => grantedCapabilities(permissions.capabilities ?? []));
+  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorGrant, ActorAnswer, (actorId) => ({
+    ...actorId,
+    ...permissions,
+    ...(role === undefined || role === null ? {} : { role }),
+    ...(name === undefined ? {} : { name }),
+  }));
+  printActor(out, "granted", actor, who);
+  warnIncompleteNarrowing(out, narrowing);
+  const { allowSubscribe, allowPublish, capabilities } = actor;
+  if (allowSubscribe.length + allowPublish.length === 0) {
+    out.note("This actor may neither read nor post. To allow that, grant it again with --subscribe and --publish.");
+  }
+  await warnUnregistered(invocation, capabilities);
+}
+
+/** The auth service looks up an endpoint's commands when the actor connects, so an unregistered one grants nothing. */
+async function warnUnregistered(
+  { options, out, target: getTarget }: Invocation<object>,
+  capabilities: readonly string[],
+) {
+  const endpoints = capabilities
+    .map(parseCapability)
+    .flatMap((capability) => (capability?.kind === "endpoint" ? [capability.endpoint] : []));
+  if (endpoints.length === 0) return;
+  const target = getTarget();
+  const instances = await withClient(target, await adminCredentials(target, options, out), (client) =>
+    client.endpoints.endpoints(),
+  );
+  const registered = new Set(instances.map(({ endpoint }) => endpoint));
+  for (const endpoint of new Set(endpoints)) {
+    if (!registered.has(endpoint))
+      out.note(`${endpoint} has not registered yet. Reconnect the actor once cotal endpoints lists it.`);
+  }
+}
+
+async function narrowActor(invocation: Invocation<PermissionOptions>, who = ""): Promise<void> {
+  const permissions = parsePermissions(invocation.out, invocation.options);
+  if (Object.keys(permissions).length === 0) {
+    throw new UsageError("no permissions were specified", {
+      next: "list the permissions to keep with --subscribe, --publish, --role or --capability",
+    });
+  }
+  const { actor, narrowing } = await callAuthOnce(invocation, who, AuthCommand.ActorNarrow, ActorAnswer, (actorId) => ({
+    ...actorId,
+    ...permissions,
+  }));
+  printActor(invocation.out, "narrowed", actor, who);
+  warnIncompleteNarrowing(invocation.out, narrowing);
+}
+
+/** Warns if copies of posts in the inbox or open connections still reflect the permissions that were just removed. */
+function warnIncompleteNarrowing(out: Output, narrowing: NarrowingProgress | undefined): void {
+  if (narrowing === undefined) return;
+  const { copies, connections } = narrowing;
+  if (copies === "pending") warnPendingCopies(out);
+  if (connections === "ended") return;
+  const text = "Existing connections keep the old permissions until they renew their sign-in, within 15 minutes.";
+  out.notice({ kind: "notice", about: "connections", state: connections }, text);
+}
+
+function warnPendingCopies(out: Output): void {
+  const text =
+    "Its inbox may still hold messages it can no longer read. The delivery service removes them once it is available.";
+  out.notice({ kind: "notice", about: "copies", state: "pending" }, text);
+}
+
+async function revokeActor(invocation: Invocation<object>, who = ""): Promise<Exit> {
+  const { out } = invocation;
+  return withActor(invocation, who, async (actorId, callAuth) => {
+    const { uid, connections, remains, copies } = await callAuth(AuthCommand.ActorRevoke, actorId, ActorRevokeAnswer);
+    const id = dotForm(actorId);
+    out.item(
+      { kind: "revoked", principal: id, uid, ...(remains === undefined ? {} : { remains }) },
+      `Revoked ${oneLine(who)}. It can no longer connect.`,
+    );
+    if (copies === "pending") warnPendingCopies(out);
+    // `remains` says why the retirement that follows a revocation did not finish.
+    if (remains === undefined) return Exit.Done;
+    out.notice(
+      { kind: "notice", about: "remains", principal: id, connections: connections?.state },
+      `Retirement is incomplete: ${oneLine(remains)}. Finish it with: cotal actor retire ${oneLine(id)}`,
+    );
+    return Exit.Findings;
+  });
+}
+
+async function retireActor(invocation: Invocation<RetireOptions>, who = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  return withActor(invocation, who, async (actorId, callAuth) => {
+    const lifecycleUid = options.uid ?? (await currentLifecycleUid(actorId, callAuth));
+    const { opId } = await callAuth(AuthCommand.RetireLifecycle, { ...actorId, lifecycleUid }, RetireLifecycleAnswer);
+    const id = dotForm(actorId);
+    const item = { kind: "retired", principal: id, uid: lifecycleUid, opId };
+    out.item(item, `Retired ${oneLine(who)}. It is disconnected, and its name can be reused.`);
+    return Exit.Done;
+  });
+}
+
+async function rotateActor(invocation: Invocation<object>, who = ""): Promise<Exit> {
+  const { out } = invocation;
+  return withActor(invocation, who, async (actorId, callAuth) => {
+    const lifecycleUid = await currentLifecycleUid(actorId, callAuth);
+    const { epoch } = await callAuth(
+      AuthCommand.TakeoverLifecycle,
+      { ...actorId, lifecycleUid },
+      TakeoverLifecycleAnswer,
+    );
+    const id = dotForm(actorId);
+    const item = { kind: "rotated", principal: id, uid: lifecycleUid, epoch };
+    out.item(item, `Signed ${oneLine(who)} out everywhere. It keeps its permissions and inbox.`);
+    out.note("Clients that can still sign in will reconnect automatically. To prevent that, use cotal actor revoke.");
+    return Exit.Done;
+  });
+}
+
+/** Revoking is slow: the reply waits for inbox clean-up and two checks, seconds apart, that no connection remains. */
+const REVOKE_DEADLINE_MS = 45_000;
+const SCAN_NOTICE = "Checking every server for connections with the old permissions. This takes a few seconds.";
+
+type CallAuth = <S extends z.ZodType>(command: AuthCommand, args: object, replySchema: S) => Promise<z.infer<S>>;
+
+async function currentLifecycleUid(actorId: Principal, callAuth: CallAuth): Promise<string> {
+  for (let cursor: number | undefined; ;) {
+    const args = { owner: actorId.owner, ...(cursor === undefined ? {} : { cursor }) };
+    const page = await callAuth(AuthCommand.ActorList, args, ActorListAnswer);
+    const found = page.actors.find(({ actor }) => actor === actorId.actor);
+    if (found !== undefined) return found.lifecycleUid;
+    if (page.cursor === undefined)
+      throw new UsageError(`actor ${dotForm(actorId)} does not exist`, {
+        next: "check the name with cotal actor list",
+      });
+    ({ cursor } = page);
+  }
+}
+
+/** Resolves `who` and runs `run` with a connection to the auth service. */
+async function withActor<T>(
+  { options, out, target: getTarget }: Invocation<object>,
+  who: string,
+  run: (who: Principal, callAuth: CallAuth) => Promise<T>,
+): Promise<T> {
+  const target = getTarget();
+  assertUsesSignIn(target);
+  const parsed = argument(() => parseWho(who));
+  const credentials = await adminCredentials(target, options, out);
+  const actorId = typeof parsed === "string" ? principal(await signedInOwner(target), parsed) : parsed;
+  return withClient(target, credentials, (client) =>
+    withProgressNotice(out, SCAN_NOTICE, () =>
+      run(actorId, (command, args, replySchema) => client.askAuth(command, args, replySchema, REVOKE_DEADLINE_MS)),
+    ),
+  );
+}
+
+/** Sends the auth service one command about an actor. */
+async function callAuthOnce<S extends z.ZodType>(
+  invocation: Invocation<object>,
+  who: string,
+  command: AuthCommand,
+  replySchema: S,
+  args: (who: Principal) => object,
+): Promise<z.infer<S>> {
+  return withActor(invocation, who, (actorId, callAuth) => callAuth(command, args(actorId), replySchema));
+}
+
+/** Parses `OWNER.ACTOR`, or returns the bare name of one of the user's own actors. */
+function parseWho(text: string): Principal | string {
+  const address = parseDotForm(text);
+  if (address !== undefined && DERIVED_OWNER_TOKEN.test(address.owner)) return address;
+  // The owner is a placeholder: this call only validates the actor name.
+  return principal("local", text).actor;
+}
+
+async function signedInOwner(target: Target): Promise<string> {
+  return (await exchangeOnce(target, OWN_ACTOR)).owner;
+}
+
+function parsePermissions(out: Output, { subscribe, publish, role, capability }: PermissionOptions) {
+  const patterns = (list: readonly string[]): string[] => list.map((name) => patternArgument(out, name));
+  // Building the consumer's name validates the role. An empty `--role` removes the role, and is returned as `null`.
+  if (role !== undefined && role !== "") argument(() => roleDurable(role));
+  return {
+    ...(subscribe === undefined ? {} : { allowSubscribe: patterns(subscribe) }),
+    ...(publish === undefined ? {} : { allowPublish: patterns(publish) }),
+    ...(role === undefined ? {} : { role: role === "" ? null : role }),
+    ...(capability === undefined ? {} : { capabilities: capability }),
+  };
+}
+
+async function listActors({ options, out, target: getTarget }: Invocation<ListOptions>): Promise<void> {
+  const target = getTarget();
+  const { owner } = options;
+  if (owner !== undefined && !DERIVED_OWNER_TOKEN.test(owner)) {
+    throw new UsageError("--owner must be an owner token", {
+      next: "use the token that cotal whoami prints: u_ followed by 26 characters",
+    });
+  }
+  assertUsesSignIn(target);
+  const credentials = await adminCredentials(target, options, out);
+  await withClient(target, credentials, async (client) => {
+    let cursor: number | undefined;
+    const actors: PublicActor[] = [];
+    do {
+      const args = { ...(owner === undefined ? {} : { owner }), ...(cursor === undefined ? {} : { cursor }) };
+      const page: z.infer<typeof ActorListAnswer> = await client.askAuth(AuthCommand.ActorList, args, ActorListAnswer);
+      for (const actor of page.actors) out.item(toJson("actor", actor));
+      for (const key of page.unreadable) {
+        out.notice({ kind: "notice", about: "unreadable", key }, `Skipped unreadable ledger row ${oneLine(key)}.`);
+      }
+      actors.push(...page.actors);
+      ({ cursor } = page);
+    } while (cursor !== undefined);
+    const { label, footer } = peerLabels(actors.map(dotForm), owner);
+    out.lines(...actorTable(actors, label), ...footer);
+    if (actors.length === 0) out.note("No actors found.");
+  });
+}
+
+/** Prints the owner token only if the user typed one in `who`. */
+function printActor(out: Output, kind: string, grant: PublicActor, who: string): void {
+  const { label } = peerLabels([], who === grant.actor ? grant.owner : undefined);
+  out.item(toJson(kind, grant), ...actorTable([grant], label));
+}
+
+function toJson(kind: string, grant: PublicActor): Item {
+  const { owner, actor, name, state, lifecycleUid, allowSubscribe, allowPublish, role, capabilities, parent } = grant;
+  const item = { kind, principal: `${owner}.${actor}`, name, state, uid: lifecycleUid, actorKind: grant.kind };
+  const permissions = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
+  return { ...item, ...permissions, ...(parent === undefined ? {} : { parent: dotForm(parent) }) };
+}
+
+function actorTable(actors: readonly PublicActor[], label: PeerLabels["label"]): string[] {
+  const cell = (values: readonly string[]): string => oneLine(values.join(", ")) || "-";
+  return tableWithHeader(
+    ["actor", "state", "reads", "posts to", "role", "capabilities"],
+    actors.map((grant) => [
+      label({ id: dotForm(grant), name: grant.name }),
+      grant.state,
+      cell(grant.allowSubscribe),
+      cell(grant.allowPublish),
+      grant.role ?? "-",
+      cell(grant.capabilities),
+    ]),
+  );
+}

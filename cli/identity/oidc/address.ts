@@ -1,0 +1,28 @@
+/**
+ * Validates identity provider URLs: the issuer and every URL in its documents.
+ *
+ * Only https URLs, or http on the loopback interface, are fetched or opened in a browser.
+ */
+import { badRequest } from "../../../shared/core/contract/errors.ts";
+
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "[::1]" || /^127(?:\.\d{1,3}){3}$/.test(host);
+}
+
+/** Returns the URL if it is https or loopback http and contains no credentials. */
+export function safeAddress(text: string): URL | undefined {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || url.username !== "" || url.password !== "") return undefined;
+  const isSafe = url.protocol === "https:" || (url.protocol === "http:" && isLoopback(url.hostname));
+  return isSafe ? url : undefined;
+}
+
+/** Parses an issuer URL (OIDC Discovery, 3). Throws if it is invalid. */
+export function issuerAddress(text: string): URL {
+  const url = safeAddress(text);
+  if (url !== undefined && url.search === "" && url.hash === "") return url;
+  throw badRequest(
+    `${JSON.stringify(text.slice(0, 200))} is not a valid issuer URL`,
+    "use the iss value from the provider's tokens, such as https://login.example.com",
+  );
+}

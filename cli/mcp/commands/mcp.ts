@@ -1,0 +1,109 @@
+/** `cotal mcp` serves a space's tools to an AI agent. `cotal mcp config` prints the set-up for an MCP client. */
+import { realpathSync } from "node:fs";
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import { projectSpaces } from "../../../launcher/project-spaces.ts";
+import { stopSignals } from "../../../launcher/stop-signals.ts";
+import { roleDurable } from "../../../shared/core/contract/names.ts";
+import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
+import { OWN_ACTOR } from "../../identity/sign-in.ts";
+import { DEFAULT_SPACE, type Target } from "../../core/connection/target.ts";
+import { UsageError, argument } from "../../core/exit.ts";
+import type { McpOptions } from "../access.ts";
+import { MCP_CLIENTS, type ServerCommand } from "../clients.ts";
+import { outputFailureSignal } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { type Invocation, handle } from "../../program.ts";
+
+const CLIENT_NAMES = [...MCP_CLIENTS.keys()].join(", ");
+
+export function registerMcp(program: Command): void {
+  const mcp = program
+    .command("mcp")
+    .description("Serve MCP tools on stdio, so that an AI agent can use the space. Name the agent with --as.")
+    .option("--role <role>", "role to hold in an open space (elsewhere the actor's grant sets it)");
+  handle<McpOptions>(mcp, serve);
+  const config = mcp
+    .command("config")
+    .argument("<client>", CLIENT_NAMES)
+    .description("Print the configuration for an MCP client. --as defaults to the client's name.");
+  handle<McpOptions>(config, printConfig);
+}
+
+async function serve({ options, out, target }: Invocation<McpOptions>): Promise<void> {
+  validateOptions(options, target());
+  const [{ serveTools }, { superviseAgent }] = await Promise.all([
+    import("../../../shared/mcp/server.ts"),
+    import("../supervisor.ts"),
+  ]);
+  // This call turns off the immediate exit on a broken pipe: unread messages must first go back to the broker.
+  outputFailureSignal();
+  const source = superviseAgent(options, out);
+  try {
+    await serveTools(source, {
+      input: process.stdin,
+      output: process.stdout,
+      signal: stopSignals().stop,
+      onError: (error) => out.note(`MCP error: ${oneLine(error.message)}`),
+    });
+  } finally {
+    await source.close();
+  }
+  // A normal exit flushes stdout, which would wait forever for a client that has stopped reading.
+  if (process.stdout.writableLength > 0) process.exit();
+}
+
+async function printConfig({ options, out, target }: Invocation<McpOptions>, name = ""): Promise<void> {
+  const client = MCP_CLIENTS.get(name);
+  if (client === undefined) {
+    throw new UsageError(`unknown MCP client ${JSON.stringify(name)}`, { next: `choose one of: ${CLIENT_NAMES}` });
+  }
+  const named = options.creds === undefined ? { as: name, ...options } : options;
+  validateOptions(named, target());
+  const server = serverCommand(named, target());
+  const config = client.render(server);
+  out.note(`Add this to ${client.file}, then restart the client:`);
+  out.item({ kind: "mcp-config", client: name, file: client.file, ...server, config }, config);
+}
+
+function validateOptions({ as, creds, role }: McpOptions, { auth }: Target): void {
+  if ((as === undefined) === (creds === undefined)) {
+    throw new UsageError("the agent needs exactly one identity", { next: "pass either --as NAME or --creds FILE" });
+  }
+  if (as !== undefined && argument(() => principal(OPEN_OWNER, as)).actor === OWN_ACTOR) {
+    throw new UsageError(`an agent cannot act as ${OWN_ACTOR}: it would have your inbox and permissions`, {
+      next: "choose another name with --as",
+    });
+  }
+  if (role === undefined) return;
+  argument(() => roleDurable(role));
+  if (auth !== undefined && auth !== "open") {
+    throw new UsageError("--role applies only to open spaces", {
+      next: "set the role with cotal actor grant or cotal mint",
+    });
+  }
+}
+
+/** Builds the command that an MCP client runs. Paths are absolute, as the client's directory and PATH are unknown. */
+function serverCommand(
+  { as, creds, role, server, space }: Invocation<McpOptions>["options"],
+  target: Target,
+): ServerCommand {
+  if (target.secret !== undefined) {
+    throw new UsageError("the join link contains a secret, which would be visible in the process list", {
+      next: "print the configuration without the link, and set COTAL_SERVER in the client's environment for this server",
+    });
+  }
+  // Without --space, a client that runs in another project would use that project's space.
+  const hasOtherProjects = !target.hasExplicitServer && projectSpaces(target.state).length > 1;
+  const flags = {
+    as,
+    creds: creds === undefined ? undefined : resolve(creds),
+    role,
+    state: resolve(target.state),
+    space: target.space === DEFAULT_SPACE && space === undefined && !hasOtherProjects ? undefined : target.space,
+    server: target.hasExplicitServer ? (server ?? target.server) : undefined,
+  };
+  const args = Object.entries(flags).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value]));
+  return { command: process.execPath, args: [realpathSync(process.argv[1] ?? ""), "mcp", ...args] };
+}

@@ -1,0 +1,33 @@
+/** `cotal dm`: sends a direct message, unless the recipient could never receive it. */
+import type { Command } from "commander";
+import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { findRecipient } from "../recipient.ts";
+import { memberCredentials } from "../../identity/identity.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { printSent, textArgument } from "../send.ts";
+import { withSession } from "../../core/connection/session.ts";
+import { examples } from "../../core/output/help.ts";
+
+export function registerDm(program: Command): void {
+  const command = program
+    .command("dm <who> <text...>")
+    .description("Send a direct message. <who> is one of your own actors, an online peer's name, or OWNER.ACTOR.")
+    .addHelpText("after", examples("dm bob 'Can you review this?' --as alice", "dm bob - < report.txt"));
+  handle(command, dm);
+}
+
+async function dm(
+  { options, out, target: getTarget }: Invocation<object>,
+  who = "",
+  ...words: string[]
+): Promise<void> {
+  const text = await textArgument(words);
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  await withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
+    const to = dotForm(await findRecipient(target, session, who));
+    const label = peerLabel({ id: to, name: who === to ? undefined : who }, session.me.principal.owner);
+    printSent(out, await session.dm(to, text), { to }, label);
+  });
+}

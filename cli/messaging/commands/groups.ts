@@ -1,0 +1,44 @@
+/** `cotal groups`: shows or sets the number of member groups. Each group has its own fan-out writer. */
+import type { Command } from "commander";
+import { DeliveryCommand, ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
+import { GroupsShowAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { GroupsSetAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { MAX_GROUPS } from "../../../shared/messaging/rows.ts";
+import { wholeNumber } from "../../core/exit.ts";
+import { adminCredentials } from "../../identity/identity.ts";
+import { withClient } from "../../core/connection/operator.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { plural } from "../../core/output/text.ts";
+
+export function registerGroups(program: Command): void {
+  const groups = program
+    .command("groups")
+    .description("Manage member groups, which spread channel fan-out across delivery service instances.");
+  handle(groups.command("show").description("Show the current and requested number of groups."), showGroups);
+  handle(groups.command("set <n>").description(`Set the number of groups (1 to ${MAX_GROUPS}).`), setGroups);
+}
+
+async function showGroups({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
+  const target = getTarget();
+  const credentials = await adminCredentials(target, options, out);
+  const { wanted, inForce, state } = await withClient(target, credentials, (client) =>
+    client.askDelivery(DeliveryCommand.GroupsShow, {}, GroupsShowAnswer),
+  );
+  const item = { kind: "groups", wanted, inForce, state } as const;
+  // `changed` means that no change is in progress: the number in force is the one that was requested.
+  if (state === "changed") return out.item(item, `Member groups: ${inForce}`);
+  out.item(item, `Member groups: ${inForce}, changing to ${wanted}`);
+}
+
+async function setGroups({ options, out, target: getTarget }: Invocation<object>, count = ""): Promise<void> {
+  const args = { groups: wholeNumber("<n>", 1, MAX_GROUPS)(count) };
+  const target = getTarget();
+  const credentials = await adminCredentials(target, options, out);
+  const { wanted, before } = await withClient(target, credentials, (client) =>
+    client.ask(ProvisionerCommand.GroupsSet, args, GroupsSetAnswer),
+  );
+  out.item(
+    { kind: "groups-set", wanted, before },
+    `Requested ${plural(wanted, "member group")} (previously ${before}). Check progress with cotal groups show.`,
+  );
+}

@@ -1,0 +1,31 @@
+/** `cotal send`: posts to a channel and returns once the message is stored. */
+import type { Command } from "commander";
+import { channelArgument } from "../channel-names.ts";
+import { memberCredentials } from "../../identity/identity.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { printSent, textArgument } from "../send.ts";
+import { withSession } from "../../core/connection/session.ts";
+import { examples } from "../../core/output/help.ts";
+
+export function registerSend(program: Command): void {
+  const command = program
+    .command("send <channel> <text...>")
+    .description("Post a message to a channel. Use - as the text to read stdin.")
+    .addHelpText("after", examples("send general 'Build finished' --as alice", "send '#reviews' - < report.txt"));
+  handle(command, send);
+}
+
+async function send(
+  { options, out, target: getTarget }: Invocation<object>,
+  name = "",
+  ...words: string[]
+): Promise<void> {
+  const channel = channelArgument(out, name);
+  const text = await textArgument(words);
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  const sent = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
+    session.send(channel, text),
+  );
+  printSent(out, sent, { channel }, `#${channel}`);
+}

@@ -1,0 +1,91 @@
+/** `cotal task`: shows or cancels one of the caller's own role requests (§8.1). */
+import type { Command } from "commander";
+import type { AnycastStatus } from "../../../shared/messaging/contract/anycast.ts";
+import type { AskedRequest, Session } from "../../../shared/sdk/session/types.ts";
+import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
+import { memberCredentials } from "../../identity/identity.ts";
+import type { Output } from "../../core/output/output.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { withSession } from "../../core/connection/session.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
+import { examples } from "../../core/output/help.ts";
+
+type Options = { readonly id?: string };
+type Action = (session: Session, request: AskedRequest) => Promise<AnycastStatus>;
+
+export function registerTask(program: Command): void {
+  const task = program
+    .command("task")
+    .description("Check or cancel your role requests. <seq> is the request number printed by cotal ask.")
+    .addHelpText("after", examples("task status 7 --as alice", "task cancel 7 --as alice"));
+  addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request));
+  addSubcommand(task, "cancel", "Cancel a request that has not been taken.", (session, request) =>
+    session.asked.cancel(request),
+  );
+}
+
+function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): void {
+  const command = task
+    .command(`${name} <seq>`)
+    .description(description)
+    .option("--id <id>", "also match this message id, in case the request number was reused");
+  handle<Options>(command, (invocation, seq) => run(invocation, name, action, seq));
+}
+
+async function run(
+  { options, out, target: getTarget }: Invocation<Options>,
+  name: "status" | "cancel",
+  action: Action,
+  text = "",
+): Promise<Exit> {
+  const seq = parseRequestNumber(text);
+  const { id } = options;
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  const request = { seq, ...(id === undefined ? {} : { id }) };
+  const { status, owner } = await withSession({ target, credentials, out, isLongRunning: false }, async (session) => ({
+    status: await action(session, request),
+    owner: session.me.principal.owner,
+  }));
+  printStatus(out, status, id, owner);
+  return status.state === "unknown" || (name === "cancel" && status.state !== "cancelled") ? Exit.Refused : Exit.Done;
+}
+
+/** `cotal ask` prints both a number and an id, so passing the id is a likely mistake. */
+function parseRequestNumber(text: string): number {
+  if (/^\d+$/.test(text)) return wholeNumber("SEQ", 1, 999_999_999_999_999)(text);
+  throw new UsageError(`SEQ must be a request number, not ${JSON.stringify(text)}`, {
+    next: "use the request number that cotal ask printed, or look up an id with cotal trace ID",
+  });
+}
+
+function printStatus(out: Output, status: AnycastStatus, id: string | undefined, owner: string): void {
+  const { seq, state } = status;
+  const item = { kind: "task", seq, ...(id === undefined ? {} : { id }), state };
+  switch (status.state) {
+    case "waiting":
+      return out.item({ ...item, role: status.role }, `Request ${seq} is waiting for a holder of role ${status.role}.`);
+    case "taken": {
+      const { role, taker, previous } = status;
+      const takenAt = new Date(status.at).toISOString();
+      const before = previous === undefined ? "" : ` (previously by ${oneLine(peerLabel(previous, owner))})`;
+      return out.item(
+        { ...item, role, taker, ...(previous === undefined ? {} : { previous }), at: takenAt },
+        `Request ${seq} was taken by ${oneLine(peerLabel(taker, owner))} at ${takenAt}${before}.`,
+      );
+    }
+    case "cancelled": {
+      const { role, removal } = status;
+      return out.item({ ...item, role, removal }, `Request ${seq} is cancelled. ${REMOVAL_TEXT[removal]}`);
+    }
+    case "unknown":
+      return out.item(item, `No record of request ${seq}: it has finished, or is not yours.`);
+  }
+}
+
+const REMOVAL_TEXT = {
+  pending: "It is still in the queue; cancel it again to remove it.",
+  deleted: "It was removed from the queue.",
+  "already-gone": "It had already left the queue.",
+} as const;

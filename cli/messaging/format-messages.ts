@@ -1,0 +1,59 @@
+/**
+ * Prints a message as a line of text, or as JSON with the wire protocol's field names.
+ *
+ * `kind` (§4) and `from.id` come from the NATS subject and are verified. `from.name` is the sender's own claim.
+ */
+import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
+import { describeNotice, peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
+import { MessageKind } from "../../shared/messaging/contract/message.ts";
+import { AUTOMATIC_PART } from "../../shared/messaging/contract/parts.ts";
+import type { Item, Output, WriteResult } from "../core/output/output.ts";
+import { indented, oneLine } from "../core/output/text.ts";
+
+const WIRE_KINDS = { chat: MessageKind.Channel, dm: MessageKind.Dm, ask: MessageKind.Anycast } as const;
+
+export function printMessage(out: Output, item: InboxItem, viewerOwner: string): Promise<WriteResult> {
+  return out.write(toJson(item), toLine(out, item, viewerOwner));
+}
+
+function toJson(item: InboxItem): Item {
+  const { id, from, historical, parts, ts, mentions, replyTo, contextId, receivedSeq } = item;
+  return {
+    kind: WIRE_KINDS[item.kind],
+    id,
+    from,
+    ...(item.kind === "chat" ? { channel: item.channel } : {}),
+    ...(item.kind === "ask" ? { role: item.role } : {}),
+    ...(item.kind === "dm" && item.notice !== undefined ? { notice: item.notice } : {}),
+    historical,
+    parts,
+    ts,
+    ...(mentions.length === 0 ? {} : { mentions }),
+    ...(replyTo === undefined ? {} : { replyTo }),
+    ...(contextId === undefined ? {} : { contextId }),
+    ...(receivedSeq === undefined ? {} : { seq: receivedSeq }),
+  };
+}
+
+function toLine(out: Output, item: InboxItem, viewerOwner: string): string {
+  const source =
+    item.kind === "chat" ? `#${oneLine(item.channel)}` : item.kind === "dm" ? "dm" : `ask ${oneLine(item.role)}`;
+  const notice = item.kind === "dm" ? item.notice : undefined;
+  const body = indented(notice === undefined ? textOf(item) : describeNotice(notice, viewerOwner), 2);
+  const prefix = `${formatTime(item.ts)} ${out.style("cyan", source)} ${out.style("bold", oneLine(peerLabel(item.from, viewerOwner)))}:`;
+  return item.historical ? `${prefix} ${body} ${out.style("dim", "(earlier)")}` : `${prefix} ${body}`;
+}
+
+/** Non-text parts appear as `[kind]`. */
+function textOf({ parts, text }: InboxItem): string {
+  const placeholders = parts
+    .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
+    .map(({ kind }) => `[${kind}]`);
+  return [text, ...placeholders].filter((part) => part !== "").join(" ");
+}
+
+/** The timestamp comes from the sender and may be out of range. */
+function formatTime(ts: number): string {
+  const date = new Date(ts);
+  return Number.isNaN(date.getTime()) ? "--:--:--" : date.toTimeString().slice(0, 8);
+}

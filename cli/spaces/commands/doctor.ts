@@ -1,0 +1,43 @@
+/** `cotal doctor`: checks every part of a space and prints the findings. */
+import type { Command } from "commander";
+import { type Diagnosis, asFinding, diagnose } from "../doctor/diagnosis.ts";
+import { Exit, UsageError } from "../../core/exit.ts";
+import { printFinding } from "../doctor/findings.ts";
+import { namedCredentials } from "../../identity/identity.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { oneLine, plural } from "../../core/output/text.ts";
+
+export function registerDoctor(program: Command): void {
+  handle(program.command("doctor").description("Check the space for problems and suggest fixes."), doctor);
+}
+
+async function doctor(invocation: Invocation<object>): Promise<Exit> {
+  const { out } = invocation;
+  const { findings, notes = [], checked } = await runChecks(invocation);
+  for (const { check, message, next } of notes) {
+    out.notice(
+      { kind: "notice", about: check, message, next },
+      `note ${check}: ${oneLine(message)}\n  next: ${oneLine(next)}`,
+    );
+  }
+  for (const finding of findings) printFinding(out, finding);
+  const summary =
+    findings.length === 0
+      ? `No problems found${notes.length === 0 ? "" : `, but see the ${plural(notes.length, "note")}`}. Checked: ${checked.join(", ")}.`
+      : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ") || "nothing"}.`;
+  out.item({ kind: "doctor", findings: findings.length, checked }, summary);
+  return findings.length === 0 ? Exit.Done : Exit.Findings;
+}
+
+/** An unreadable state directory is reported as a finding rather than thrown. */
+async function runChecks({ options, out, target: getTarget }: Invocation<object>): Promise<Diagnosis> {
+  try {
+    const target = getTarget();
+    const credentials = await namedCredentials(target, options, out);
+    // Also check this machine's processes, unless the user named a server.
+    return await diagnose(target, !target.hasExplicitServer, { credentials, out, everyService: true });
+  } catch (thrown) {
+    if (thrown instanceof UsageError) throw thrown;
+    return { findings: [asFinding("state folder", thrown)], checked: [] };
+  }
+}

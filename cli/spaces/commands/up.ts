@@ -1,0 +1,233 @@
+/** `cotal up`: starts a local broker and services, in the foreground or background. */
+import { statSync } from "node:fs";
+import { resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Command, Option } from "commander";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { AuthMode } from "../../../shared/core/contract/space-settings.ts";
+import { OPTIONAL_DAEMONS } from "../../../shared/identity/keys/daemons.ts";
+import { type BackgroundOptions, startInBackground } from "../../../launcher/background.ts";
+import type { PlaneEvent, PlaneInfo, Report } from "../../../launcher/events.ts";
+import { isLocked } from "../../../launcher/lock.ts";
+import { predatesProjects, runningPlane } from "../../../launcher/plane-record.ts";
+import { alreadyRunningError } from "../../../launcher/plane.ts";
+import { spaceOfDirectory } from "../../../launcher/project-spaces.ts";
+import { runPlane } from "../../../launcher/run-plane.ts";
+import { defaultState, knownSpaces } from "../../../launcher/state-folder.ts";
+import { UsageError, wholeNumber } from "../../core/exit.ts";
+import { type Output, outputFailureSignal } from "../../core/output/output.ts";
+import { ownCommand, shellQuote } from "../../core/own-command.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { localWorkspace, noteOtherWorkspace, warn } from "../../core/connection/project-notices.ts";
+import { addProjectSpace, warnOfEarlierAgents, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
+import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { examples } from "../../core/output/help.ts";
+
+/** How long to wait for another `cotal up` that is still starting the services. */
+const JOIN_TIMEOUT_MS = 60_000;
+
+type UpOptions = {
+  readonly port?: number;
+  readonly auth?: AuthMode;
+  readonly open?: boolean;
+  readonly without?: readonly string[];
+  readonly personas?: string;
+  readonly detach?: boolean;
+};
+
+export function registerUp(program: Command): void {
+  const command = program
+    .command("up")
+    .description(
+      "Start the current project's space on this machine. The port and auth mode are remembered for the next start.",
+    )
+    .addHelpText("after", examples("up", "up --detach --auth static --port 4333"))
+    .option("--port <n>", "broker port (default: 4222)", wholeNumber("--port", 1, 65_535))
+    .addOption(new Option("--auth <mode>", "authentication mode (default: user)").choices(AuthMode.options))
+    .option("--open", "same as --auth open: no authentication, for experiments only")
+    .addOption(
+      new Option("--without <services>", `do not start these services: ${OPTIONAL_DAEMONS.join(",")}`)
+        .env("COTAL_WITHOUT")
+        .argParser(parseOptionalDaemons),
+    )
+    .option("--personas <dir>", "directory of persona files (default: .cotal/agents)", parsePersonaDirectory)
+    .option("--detach", "run in the background; stop with cotal down");
+  handle<UpOptions>(command, up);
+}
+
+async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
+  if (options.server !== undefined) {
+    throw new UsageError("cotal up starts its own broker, so --server does not apply", {
+      next: "choose its port with --port N",
+    });
+  }
+  const launchOptions = {
+    state: stateOf(options),
+    space: options.space === undefined ? undefined : spaceOf(options),
+    port: options.port,
+    auth: parseAuthMode(options),
+    without: options.without,
+    personas: options.personas,
+  };
+  const steps: PlaneEvent[] = [];
+  const report = (event: PlaneEvent): void => {
+    if (event.kind === "step") steps.push(event);
+    printEvent(out, event);
+  };
+  if (options.detach === true) {
+    const started = await startUnlessRunning(launchOptions, report);
+    printReady(out, started ?? (await joinRunning(launchOptions, out)), steps, true);
+    return;
+  }
+  // A closed terminal or pipe must stop the child processes cleanly instead of exiting at once.
+  const until = outputFailureSignal();
+  await runPlane({ ...launchOptions, report, until, ready: (details) => printReady(out, details, steps, false) });
+  out.item({ kind: "stopped", state: launchOptions.state }, "Stopped.");
+}
+
+function parseOptionalDaemons(list: string): string[] {
+  const names = list.split(/[\s,]+/).filter((name) => name !== "");
+  const invalid = names.find((name) => !OPTIONAL_DAEMONS.includes(name));
+  if (invalid === undefined) return names;
+  throw new UsageError(`${JSON.stringify(invalid)} is not an optional service`, {
+    next: `list any of ${OPTIONAL_DAEMONS.join(", ")}`,
+  });
+}
+
+function parsePersonaDirectory(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return resolve(path);
+  throw new UsageError(`--personas: ${path} is not a directory`, {
+    next: "name the directory that has your NAME.md files",
+  });
+}
+
+function parseAuthMode({ auth, open }: UpOptions): AuthMode | undefined {
+  if (open !== true) return auth;
+  if (auth !== undefined && auth !== "open") {
+    throw new UsageError(`--open cannot be combined with --auth ${auth}`, { next: "use one of them" });
+  }
+  return "open";
+}
+
+/** Returns `undefined` if another launcher is running, which may have started at the same time. */
+async function startUnlessRunning(launch: BackgroundOptions, report: Report): Promise<PlaneInfo | undefined> {
+  if (runningPlane(launch.state) !== undefined) return undefined;
+  try {
+    return await startInBackground(launch, report);
+  } catch (thrown) {
+    if (toCotalError(thrown).code === ErrorCode.AlreadyExists && (await isLocked(launch.state))) return undefined;
+    throw thrown;
+  }
+}
+
+/** Makes `--detach` idempotent: adds the project's space to a running broker, or throws if the options differ. */
+async function joinRunning({ state, port, auth, space, personas }: BackgroundOptions, out: Output): Promise<PlaneInfo> {
+  const startedAt = performance.now();
+  let plane = runningPlane(state);
+  while (plane === undefined ? await isLocked(state) : plane.phase === "starting") {
+    if (performance.now() - startedAt > JOIN_TIMEOUT_MS) break;
+    await sleep(100);
+    plane = runningPlane(state);
+  }
+  if (plane?.phase !== "ready" || (port ?? plane.port) !== plane.port || (auth ?? plane.auth) !== plane.auth) {
+    throw alreadyRunningError(state);
+  }
+  const isAdded = space === undefined && (await addProjectSpace(state, out));
+  const selected = space ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE;
+  if (selected !== plane.space && !knownSpaces(state).includes(selected)) throw alreadyRunningError(state);
+  warnOfUnusedSettings(out, state, personas);
+  if (predatesProjects(plane)) {
+    const message = "an earlier version started the space, so its agents work where that cotal up was run";
+    warn(out, message, "run cotal down and cotal up to give each project a space");
+  }
+  const ms = isAdded ? Math.round(performance.now() - startedAt) : 0;
+  return { server: plane.server, port: plane.port, space: selected, auth: plane.auth, state, ms };
+}
+
+function printReady(out: Output, details: PlaneInfo, steps: readonly PlaneEvent[], detached: boolean): void {
+  const { server, port, space, auth, state, ms } = details;
+  const project = localWorkspace(details);
+  const personas = runningPlane(state)?.manager?.personas;
+  const isDefault = space === DEFAULT_SPACE && (spaceOfDirectory(state, ".")?.space ?? space) === space;
+  const item = {
+    kind: "ready",
+    server,
+    port,
+    space,
+    auth,
+    state,
+    project,
+    ms,
+    steps: steps.flatMap((event) => (event.kind === "step" ? [{ step: event.step, ms: event.ms }] : [])),
+  };
+  // Compare with the default that applies without COTAL_STATE, because another terminal may not have it set.
+  const stateFlags = state === defaultState({ ...process.env, COTAL_STATE: "" }) ? [] : ["--state", shellQuote(state)];
+  const targetFlags = [...stateFlags, ...(isDefault ? [] : ["--space", space])];
+  const down = out.style("cyan", [ownCommand(), "down", ...stateFlags].join(" "));
+  const commandLine = (...words: string[]): string =>
+    out.style("cyan", [ownCommand(), ...words, ...targetFlags].join(" "));
+  // `joinRunning` reports a start-up time of 0.
+  const status = ms === 0 ? "is already running" : `is ready after ${(ms / 1000).toFixed(1)} s`;
+  out.item(
+    item,
+    "",
+    out.style("bold", `Space ${space} ${status}.`),
+    ...warning(out, auth),
+    "",
+    "Try these in two terminals:",
+    `  ${commandLine("tail", "--as bob")}`,
+    `  ${commandLine("send", "'#general'", "'hello bob'", "--as alice")}`,
+    "",
+    ...(project === undefined ? [] : [`project  ${oneLine(project)}`]),
+    ...(personas === undefined ? [] : [`personas ${oneLine(personas)}`]),
+    `address  ${server}`,
+    `auth     ${auth}`,
+    `state    ${state}`,
+    `console  ${commandLine(auth === "user" ? "console" : "console --as alice")}`,
+    detached ? `stop     ${down}${isDefault ? "" : " (stops every space)"}` : `stop     Ctrl-C here`,
+    "",
+  );
+  if (project === undefined) return;
+  noteOtherWorkspace(out, space, project);
+  warnOfEarlierAgents(out, state, space);
+}
+
+const WARNINGS: Readonly<Partial<Record<AuthMode, string>>> = {
+  open: "OPEN SPACE: identities are not verified. Anyone who can reach the port can read, write and delete everything.",
+  user: "DEVELOPMENT ISSUER: anyone who can read the state directory is treated as this space's only user.",
+};
+
+function warning(out: Output, auth: AuthMode): string[] {
+  const text = WARNINGS[auth];
+  return text === undefined ? [] : [out.style("red", text)];
+}
+
+function printEvent(out: Output, event: PlaneEvent): void {
+  switch (event.kind) {
+    case "step":
+      out.note(
+        `${out.style("green", "ok")} ${event.step.padEnd(12)} ${`${event.ms} ms`.padStart(8)}  ${event.detail ?? ""}`,
+      );
+      break;
+    case "waiting":
+      announce(out, event, `Waiting for the ${event.child}: ${event.why}`);
+      break;
+    case "died":
+      announce(out, event, `The ${event.child} process is down: ${event.why}. Restarting in ${event.waitMs} ms.`);
+      break;
+    case "restarted":
+      announce(out, event, `The ${event.child} process restarted after ${event.ms} ms.`);
+      break;
+    case "warning":
+      announce(out, event, `Warning: ${event.message}; ${event.next}`);
+      break;
+    case "stopping":
+      out.note("Stopping. Press Ctrl-C again to force it.");
+  }
+}
+
+function announce(out: Output, event: PlaneEvent, text: string): void {
+  // A child's message may quote untrusted text from the broker.
+  out.notice({ ...event }, oneLine(text));
+}

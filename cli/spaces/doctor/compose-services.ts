@@ -1,0 +1,60 @@
+/** Checks the services of a Compose deployment that are not on the broker. The proxy probes them. */
+import { existsSync, readFileSync } from "node:fs";
+import { z } from "zod";
+import { Status } from "../../../launcher/container/status.ts";
+import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { composeFile, containerAdvice } from "../../../shared/core/keys/deployment.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+
+const STATUS_MS = 10_000;
+const WARNING_RATIO = 0.8;
+const ERROR_RATIO = 0.95;
+
+const ComposeFile = z.object({ status: z.string().optional() });
+
+/** Returns the address of the proxy's report, if it is known. */
+function statusUrl(state: string): string | undefined {
+  const file = composeFile(state);
+  if (!existsSync(file)) return process.env["COTAL_STATUS_URL"];
+  return ComposeFile.parse(JSON.parse(readFileSync(file, "utf8"))).status;
+}
+
+export async function checkComposeServices(target: Target): Promise<Finding[]> {
+  const url = statusUrl(target.state);
+  const unchecked = "so the console, the renewer and the monitoring services were not checked";
+  if (url === undefined) {
+    const next = "start the proxy and run deploy/desk again, or use docker compose run --rm --no-deps cli doctor";
+    throw notExecuted(ErrorCode.Unavailable, `the proxy's address is not known, ${unchecked}`, next);
+  }
+  const status = await fetch(url, { signal: AbortSignal.timeout(STATUS_MS) })
+    .then(async (response) => Status.parse(await response.json()))
+    .catch(() => undefined);
+  if (status !== undefined) return statusFindings(target, status);
+  throw notExecuted(
+    ErrorCode.Unavailable,
+    `proxy does not answer, ${unchecked}`,
+    containerAdvice("proxy", target.state),
+  );
+}
+
+export function statusFindings({ state }: Pick<Target, "state">, { services, brokers }: Status): Finding[] {
+  const findings = services.flatMap(({ service, problem }): Finding[] => {
+    const next = containerAdvice(service, state) ?? "read its log";
+    return problem === undefined ? [] : [{ check: service, level: "error", message: `${service} ${problem}`, next }];
+  });
+  const advice = {
+    disk: "free or add disk space, raise COTAL_BROKER_DISK, or keep less history with cotal limits set",
+    memory: "raise COTAL_BROKER_MEMORY and COTAL_BROKER_GOMEMLIMIT",
+  };
+  for (const broker of brokers) {
+    for (const kind of ["disk", "memory"] as const) {
+      const ratio = broker[kind] ?? 0;
+      if (ratio < WARNING_RATIO) continue;
+      const message = `server ${broker.server} is using ${Math.floor(ratio * 100)}% of its ${kind}`;
+      const level = ratio < ERROR_RATIO ? "warning" : "error";
+      findings.push({ check: `broker ${kind}`, level, message, next: advice[kind] });
+    }
+  }
+  return findings;
+}

@@ -1,0 +1,301 @@
+/**
+ * The checks run by `cotal doctor`.
+ *
+ * Invariants
+ * 1. A check that fails or cannot run produces a finding and does not stop the others.
+ * 2. Every finding says what to do.
+ * 3. Only a check that ran to its end is listed as checked.
+ */
+import { existsSync } from "node:fs";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ProvisionerCommand } from "../../../shared/core/contract/command-names.ts";
+import type { Credentials } from "../../../shared/identity/client/identity.ts";
+import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
+import { CheckAnswer, type Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { brokerVersion, findBroker } from "../../../launcher/broker-binary.ts";
+import { type ChildStatus, planeStatus } from "../../../launcher/control.ts";
+import { TrustCommand, runTrust } from "../../../launcher/trust-program.ts";
+import { toDisplayError } from "../../core/output/system-errors.ts";
+import { frozenGateFindings } from "../../identity/doctor.ts";
+import { type CommandClient, operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../../core/connection/connect.ts";
+import { readLogin } from "../../identity/login-file.ts";
+import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
+import { planePaths } from "../../../launcher/state-folder.ts";
+import { RESTRICT_SIGN_IN_ADVICE } from "../../../shared/identity/contract/exchange.ts";
+import { fetchSignInSettings } from "../../identity/oidc/select-provider.ts";
+import {
+  OWN_ACTOR,
+  exchangeAt,
+  exchangeOnce,
+  isUserSpace,
+  checkLocalExchange,
+  userCredentials,
+} from "../../identity/sign-in.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { checkComposeServices } from "./compose-services.ts";
+import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
+import { servingFindings } from "../../serving/doctor.ts";
+import { managerFindings } from "../../agents/doctor/managers.ts";
+import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
+import type { Output } from "../../core/output/output.ts";
+import { workflowFindings } from "../../workflows/doctor.ts";
+import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
+import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
+
+export type Diagnosis = {
+  readonly findings: readonly Finding[];
+  readonly notes?: readonly Note[];
+  readonly checked: readonly string[];
+};
+
+type DiagnoseOptions = {
+  readonly credentials?: Credentials | undefined;
+  readonly out?: Output;
+  readonly everyService?: boolean;
+};
+
+type Results = readonly (Finding | Note)[];
+/** `run` returns undefined if the check does not apply. */
+type Check = {
+  readonly name: string;
+  readonly run: (target: Target) => Promise<Results | undefined>;
+  /** Set if the operator credential of an earlier version lacks the permission. */
+  readonly mayBeDenied?: true;
+};
+
+const BINARY: Check = { name: "broker binary", run: checkBinary };
+const PROCESSES: Check = { name: "daemons", run: checkProcesses };
+const SERVERS: Check = { name: "broker limits", run: checkServers };
+const CREDENTIAL: Check = { name: "operator credential", run: checkOperatorCredential };
+const SERVING = daemonCheck("serving", "serving", servingFindings);
+const WORKFLOWS = daemonCheck("workflows", "workflow", workflowFindings);
+const LIFECYCLES: Check = {
+  name: "lifecycles",
+  run: (at) =>
+    withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => frozenGateFindings(client))),
+};
+const COMPOSE: Check = { name: "containers", run: checkComposeServices };
+
+/**
+ * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
+ * credentials, or else with the operator's. The `probe` profile, which allows only the space's checks, is enough.
+ * With `out`, it also signs in as the user, to check their agents and personas. `everyService` adds the services that a
+ * restore does not need.
+ */
+export async function diagnose(
+  target: Target,
+  local: boolean,
+  { credentials, out, everyService = false }: DiagnoseOptions = {},
+): Promise<Diagnosis> {
+  const isOpen = target.auth === "open";
+  const space: Check = { name: "space", run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) };
+  const signIn: Check = {
+    name: "sign-in",
+    run: (at) => checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown))),
+  };
+  let own: OwnAgents | undefined;
+  const checkOwn =
+    out &&
+    (async (): Promise<OwnAgents> =>
+      (own = await checkOwnAgents({ target, out, credentials: credentials ?? userCredentials(target, OWN_ACTOR) })));
+  const agents: Check =
+    credentials === undefined
+      ? daemonCheck("agents", "manager", (client) => managerFindings(client, checkOwn))
+      : { name: "agents", run: async () => (await checkOwn?.())?.findings };
+  const delivery: Check = { name: "delivery", run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)) };
+  const deployment = deploymentOf(target.state);
+  const checksProcesses = local && deployment === "local";
+  const checks = [
+    ...(checksProcesses ? [BINARY, PROCESSES] : []),
+    ...(everyService && deployment === "compose" ? [COMPOSE] : []),
+    ...(everyService && !checksProcesses && !isLaunched(target) ? [delivery] : []),
+    ...(isOpen ? [] : [SERVERS, CREDENTIAL]),
+    ...(isUserSpace(target) ? [signIn] : []),
+    ...(isUserSpace(target) && credentials === undefined ? [LIFECYCLES, WORKFLOWS] : []),
+    ...(isUserSpace(target) && (credentials === undefined || credentials.kind === "user") ? [agents] : []),
+    space,
+    ...(!isOpen && credentials === undefined ? [SERVING] : []),
+  ];
+  const results = await Promise.all(checks.map((entry) => runCheck(entry, target)));
+  const unique = deduplicate(results.flatMap(({ found }) => found));
+  const sawOwn = own?.agents !== undefined;
+  const ran = checks.filter((check, index) => results[index]?.ran && (check !== agents || !credentials || sawOwn));
+  return {
+    findings: unique.filter((result) => result.level !== "note"),
+    notes: unique.filter((result) => result.level === "note"),
+    checked: [...ran.map(({ name }) => name), ...(sawOwn ? ["personas"] : [])],
+  };
+}
+
+function daemonCheck(name: string, daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>): Check {
+  const run: Check["run"] = (at) =>
+    withClient(at, operatorCredentials(at), (client) => withDaemon(at, client, daemon, () => check(client)));
+  return { name, run, mayBeDenied: true };
+}
+
+async function runCheck({ name, run, mayBeDenied }: Check, target: Target): Promise<{ found: Results; ran: boolean }> {
+  try {
+    const found = await run(target);
+    return { found: found ?? [], ran: found !== undefined };
+  } catch (thrown) {
+    if (!mayBeDenied || !isCode(thrown, ErrorCode.PermissionDenied))
+      return { found: [asFinding(name, thrown)], ran: false };
+    const message = `${name} could not be checked, because the operator's credential is from an earlier version`;
+    return { found: [{ check: name, level: "note", message, next: operatorRenewalAdvice(target) }], ran: false };
+  }
+}
+
+export function asFinding(check: string, thrown: unknown): Finding {
+  const { message, next } = toDisplayError(thrown);
+  return { check, level: "error", message, next: next ?? "read the log of the service that it names" };
+}
+
+/** Several checks report an unreachable broker with the same message. Keep only the first. */
+function deduplicate(findings: Results): Results {
+  const seen = new Set<string>();
+  return findings.filter(({ message }) => {
+    if (seen.has(message)) return false;
+    seen.add(message);
+    return true;
+  });
+}
+
+async function checkBinary(): Promise<Results> {
+  return versionNotes(await brokerVersion(findBroker(process.env)));
+}
+
+async function checkProcesses({ state }: Target): Promise<readonly Finding[]> {
+  const status = await planeStatus(state);
+  switch (status.kind) {
+    case "none":
+      return [asFinding("daemons", notRunningError(state))];
+    case "crashed":
+      return [
+        {
+          check: "launcher",
+          level: "error",
+          message: `the launcher (process ${status.record.launcher.pid}) was killed${leftoverSuffix(status.left.map(({ name }) => name))}`,
+          next: "run cotal up, which stops leftover processes and restarts the space",
+        },
+      ];
+    case "running":
+      return status.children.flatMap((child) => childFindings(state, child));
+  }
+}
+
+function leftoverSuffix(names: readonly string[]): string {
+  return names.length === 0 ? "" : ` and left its ${names.join(" and ")} running`;
+}
+
+function childFindings(state: string, { name, health, failing, restarts }: ChildStatus): Finding[] {
+  const log = `${state}/logs/${name}.log`;
+  switch (health) {
+    case "ok":
+      return [];
+    case "down": {
+      const message = `${name} is not running${restarts === 0 ? "" : ` (restarted ${restarts} times)`}`;
+      return [
+        {
+          check: name,
+          level: "error",
+          message,
+          next: `the launcher restarts it automatically; if this persists, check ${log}`,
+        },
+      ];
+    }
+    case "silent": {
+      const message = `${name} is running but not responding`;
+      return [
+        {
+          check: name,
+          level: "error",
+          message,
+          next: `check ${log}; if this persists, restart with cotal down and cotal up`,
+        },
+      ];
+    }
+    case "failing":
+      return failing.map((check) => ({
+        check: `${name} ${check.name}`,
+        level: "error" as const,
+        message: check.detail,
+        next: check.next,
+      }));
+  }
+}
+
+/** Checks the version, limits and disk use of every NATS server. */
+async function checkServers(target: Target): Promise<Results | undefined> {
+  const { state, server } = target;
+  if (!existsSync(trustPaths(state).operatorKey)) return undefined;
+  const report = await withConnectAdvice(target, () => runTrust(TrustCommand.Servers, { state, server }));
+  return [...serverFindings(report), ...serverNotes(report)];
+}
+
+async function checkOperatorCredential({ state, space: name }: Target): Promise<readonly Finding[] | undefined> {
+  const file = trustPaths(state).operatorCreds(name);
+  if (!existsSync(file)) return undefined;
+  const { expires } = readCredsFile(file).view;
+  const secondsLeft = expires === undefined ? Number.POSITIVE_INFINITY : expires - Date.now() / 1000;
+  if (!isRenewalOverdue(secondsLeft)) return [];
+  const days = Math.floor(secondsLeft / 86_400);
+  const message =
+    secondsLeft <= 0 ? "the operator's credential has expired" : `the operator's credential expires in ${days} days`;
+  const level = secondsLeft <= 0 ? "error" : "warning";
+  return [
+    {
+      check: "operator credential",
+      level,
+      message,
+      next: operatorRenewalAdvice({ state, space: name }),
+    },
+  ];
+}
+
+/** Tests sign-in at the exchange, which gives a reason for a rejection where the broker does not. */
+async function checkSignIn(target: Target, credentials?: Credentials): Promise<readonly Finding[]> {
+  if (credentials?.kind === "user") await exchangeOnce(target, credentials.actor);
+  // `out` means that the user has signed out, so there is no sign-in to test.
+  else if (readLogin(target)?.kind !== "out") await checkLocalExchange(target);
+  // The sign-in policy can be checked only if the loopback exchange has written its address on this machine.
+  if (!existsSync(planePaths(target.state).face(target.space))) return [];
+  const { issuer, unrestricted } = await fetchSignInSettings(exchangeAt(target, undefined));
+  if (unrestricted !== true) return [];
+  const message = `anyone with an account at ${issuer} can join this space, and read and post in its default channels`;
+  return [{ check: "sign-in policy", level: "warning", message, next: RESTRICT_SIGN_IN_ADVICE }];
+}
+
+/** Returns undefined for a credential that may not list channels, such as one with the `probe` profile. */
+function checkDelivery(target: Target, credentials: Credentials): Promise<Results | undefined> {
+  return withClient(target, credentials, async ({ reads }) => {
+    try {
+      await withCoreDaemon(target, "delivery", () => reads.channels());
+      return [];
+    } catch (thrown) {
+      if (isCode(thrown, ErrorCode.PermissionDenied)) return undefined;
+      throw thrown;
+    }
+  });
+}
+
+/** Long enough for a large space. A hung provisioner is also reported by `checkProcesses`. */
+const CHECK_MS = 8000;
+
+/** Runs the provisioner's checks: stream configuration, consumers, protocol versions and clock skew. */
+async function checkSpace(target: Target, credentials: Credentials): Promise<readonly Finding[]> {
+  if (credentials.kind === "user") {
+    // A signed-in user cannot run the provisioner's checks, so test only the connection and the protocol versions.
+    return withClient(target, credentials, async ({ reads, endpoints }) => {
+      await reads.space();
+      return protocolFindings(await endpoints.endpoints());
+    });
+  }
+  const reply = await withClient(target, credentials, (client) =>
+    withCoreDaemon(target, "provisioner", () => client.ask(ProvisionerCommand.Check, {}, CheckAnswer, CHECK_MS)),
+  );
+  return reply.findings;
+}

@@ -1,0 +1,110 @@
+/** `cotal service`: lists and revokes user-owned services, and sets who may call them. */
+import type { Command } from "commander";
+import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
+import { memberCredentials } from "../../identity/identity.ts";
+import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import { collectList } from "../../core/exit.ts";
+import { examples } from "../../core/output/help.ts";
+import { tableWithHeader } from "../../core/output/text.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { endpointName } from "../../endpoints/commands/endpoints.ts";
+
+type Options = { readonly operator?: boolean; readonly command?: string[]; readonly name?: string };
+
+export function registerService(program: Command): void {
+  const group = program
+    .command("service")
+    .description("Manage the endpoints that you run with your own sign-in. Approve new ones with cotal approve.")
+    .addHelpText("after", examples("service list", "service allow com.acme.notes reviewer --command search"));
+  const add = (usage: string, description: string): Command =>
+    group
+      .command(usage)
+      .description(description)
+      .option("--operator", "use the operator's credential, for any owner's service");
+  handle(add("list", "List your services, including those that await your approval."), list);
+  handle(
+    add("allow <endpoint> <actor>", "Let one of your actors, or OWNER.ACTOR, call a service.").option(
+      "--command <names>",
+      "only these commands (default: all)",
+      collectList,
+    ),
+    allow,
+  );
+  handle(add("disallow <endpoint> <actor>", "Stop letting an actor call a service."), disallow);
+  handle(add("callers <endpoint>", "List the actors that you let call a service."), callers);
+  handle(
+    add("revoke <endpoint>", "Disconnect a service and end its approval.").option(
+      "--name <name>",
+      "only this instance",
+    ),
+    revoke,
+  );
+}
+
+/** `qualify` prefixes a bare actor name with the user's owner. With `--operator` it leaves the name as given. */
+async function withServices<T>(
+  { options, out, target: getTarget }: Invocation<Options>,
+  run: (services: Services, qualify: (actor: string) => string) => Promise<T>,
+): Promise<T> {
+  const target = getTarget();
+  const credentials = options.operator ? operatorCredentials(target) : await memberCredentials(target, options, out);
+  return withClient(target, credentials, (client) =>
+    run(servicesOf(client), (actor) =>
+      actor.includes(".") || options.operator ? actor : `${client.me.owner}.${actor}`,
+    ),
+  );
+}
+
+async function list(invocation: Invocation<Options>): Promise<void> {
+  const { out } = invocation;
+  const found = await withServices(invocation, (services) => services.list());
+  for (const service of found) out.item({ kind: "service", ...service });
+  const rows = found.map(({ endpoint, name, state, approval, host, commands }) => [
+    endpoint,
+    name,
+    approval === undefined ? state : `${state} (cotal approve ${approval})`,
+    host,
+    commands.join(", "),
+  ]);
+  if (rows.length === 0) out.note("No services. A program proposes one with the service option of hostEndpoint.");
+  else out.lines(...tableWithHeader(["ENDPOINT", "NAME", "STATE", "HOST", "COMMANDS"], rows));
+}
+
+async function allow(invocation: Invocation<Options>, endpoint = "", actor = ""): Promise<void> {
+  const { options, out } = invocation;
+  const caller = await withServices(invocation, (services, qualify) =>
+    services.allow(endpointName(endpoint), qualify(actor), options.command),
+  );
+  out.item(
+    { kind: "caller", endpoint, ...caller },
+    `Allowed ${actor} to call ${endpoint}: ${caller.commands.join(", ")}.`,
+  );
+  out.note("If it is connected now, this applies when it reconnects.");
+}
+
+function disallow(invocation: Invocation<Options>, endpoint = "", actor = ""): Promise<void> {
+  return withServices(invocation, async (services, qualify) => {
+    const id = qualify(actor);
+    await services.disallow(endpointName(endpoint), id);
+    invocation.out.item(
+      { kind: "caller", endpoint, id, commands: [] },
+      `Removed ${actor} from the callers of ${endpoint}.`,
+    );
+  });
+}
+
+async function callers(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
+  const { out } = invocation;
+  const found = await withServices(invocation, (services) => services.callers(endpointName(endpoint)));
+  for (const caller of found) out.item({ kind: "caller", endpoint, ...caller });
+  const rows = found.map(({ id, commands }) => [id, commands.join(", ")]);
+  if (rows.length === 0) out.note(`No callers. Add one with cotal service allow ${endpoint} ACTOR.`);
+  else out.lines(...tableWithHeader(["ACTOR", "COMMANDS"], rows));
+}
+
+async function revoke(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
+  const { options, out } = invocation;
+  const ended = await withServices(invocation, (services) => services.revoke(endpointName(endpoint), options.name));
+  for (const service of ended) out.item({ kind: "service", ...service });
+  out.lines(`Revoked ${endpoint} (${[...new Set(ended.map(({ name }) => name))].join(", ")}).`);
+}

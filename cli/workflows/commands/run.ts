@@ -1,0 +1,22 @@
+/** `cotal run`: the commands for workflows. */
+import type { Command } from "commander";
+import { registerCheck } from "../run/check.ts";
+import { registerDiff } from "../run/diff.ts";
+import { registerSimulate } from "../run/simulate.ts";
+import { registerSchedule } from "../run/schedule.ts";
+import { registerControl } from "../run/control.ts";
+import { registerShow } from "../run/show.ts";
+import { registerStart } from "../run/start.ts";
+import { registerWorktree } from "../run/worktree.ts";
+
+export function registerRun(program: Command): void {
+  const run = program.command("run").description("Check, simulate and run workflows.");
+  registerCheck(run);
+  registerSimulate(run);
+  registerStart(run);
+  registerShow(run);
+  registerDiff(run);
+  registerControl(run);
+  registerSchedule(run);
+  registerWorktree(run);
+}

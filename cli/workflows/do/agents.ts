@@ -1,0 +1,143 @@
+/** Chooses the coder and the reviewer of `cotal do`, and stores their personas in a local manager's state directory. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { planePaths } from "../../../launcher/state-folder.ts";
+import { groupFindings } from "../../../services/manager/personas/launch-check.ts";
+import { SIGN_IN_CHECKS } from "../../../services/manager/personas/sign-in.ts";
+import { isOnPath } from "../../../services/manager/runner/command.ts";
+import { PROGRAMS, type Program, installCommand } from "../../../services/manager/runner/programs.ts";
+import { EDIT_OPTION } from "../../../services/manager/runner/scripted/script.ts";
+import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
+import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
+import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
+import type { Agents } from "../../../shared/agents/client/types.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { offerInstall } from "../../agents/install-program.ts";
+import { printLaunchFindings } from "../../agents/launch-findings.ts";
+import { storePersona } from "../../agents/team-personas.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { UsageError } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+
+export type AgentOptions = {
+  readonly coder?: string;
+  readonly reviewer?: string;
+  readonly permissions?: Persona["permissions"] | undefined;
+};
+type Job = "coder" | "reviewer";
+/** `project` is undefined if the manager is not local. */
+type Place = Pick<AgentOptions, "permissions"> & {
+  readonly agents: Agents;
+  readonly target: Target;
+  readonly project: string | undefined;
+};
+
+const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
+const EDIT_WORKTREE = { decision: "allow", tool: "edit", path: "**" } as const;
+const INSTRUCTIONS = {
+  coder: "You implement changes in this project. Keep each change small, and summarise what you did.",
+  reviewer: "You review changes in this project. Name the file and line of each problem. Do not edit files.",
+};
+
+const presetNamed = (name: string | undefined): (typeof PRESETS)[number] | undefined =>
+  PRESETS.find((preset) => preset === name);
+
+const programOf = (name: string | undefined): Program | undefined => PROGRAMS[presetNamed(name) ?? "scripted"];
+
+export const personaDirectory = ({ state, space }: Target, project: string): string =>
+  resolve(project, (runningPlane(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
+
+/** Returns the name of a preset or persona for each job. Throws if the coder's program lacks its adapter. */
+export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
+  // This machine's programs say nothing about those of another manager.
+  if (!isLocal) return { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
+  const having = (command: "program" | "vendorCommand"): (typeof PRESETS)[number][] =>
+    PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
+  const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
+  const signedIn = having("program").filter((name) => SIGN_IN_CHECKS[name]?.(signIn) !== "missing");
+  const installed = signedIn.length > 0 ? signedIn : having("program");
+  const coder = given.coder ?? installed.find((name) => name !== given.reviewer) ?? installed[0];
+  if (coder !== undefined) {
+    const other = coder === "scripted" ? undefined : installed.find((name) => name !== coder);
+    const second = having("vendorCommand").find((name) => name !== coder && !having("program").includes(name));
+    const adapter = programOf(second);
+    if ((given.reviewer ?? other) === undefined && installed.some((name) => name === coder) && adapter !== undefined) {
+      out.note(`To have ${second} review instead, run: ${installCommand(adapter).join(" ")}`);
+    }
+    return { coder, reviewer: given.reviewer ?? other ?? coder };
+  }
+  const [preset = "scripted"] = having("vendorCommand");
+  const program = programOf(preset);
+  if (program !== undefined && (await offerInstall(program, out)) !== "installed") {
+    throw notExecuted(
+      ErrorCode.FailedPrecondition,
+      `${preset} is installed, but Cotal needs its adapter ${program.program}`,
+      `run ${installCommand(program).join(" ")}, or try Cotal with --coder scripted`,
+    );
+  }
+  return { coder: preset, reviewer: given.reviewer ?? preset };
+}
+
+function readFilePersona(directories: readonly string[], name: string): Persona | undefined {
+  const file = directories.map((directory) => join(directory, `${name}.md`)).find((path) => existsSync(path));
+  return file === undefined ? undefined : readPersonaFile(file).persona;
+}
+
+/** Returns the persona that the workflow spawns for a job, given the name of a preset or persona. */
+export async function installAgent(
+  { agents, target, project, permissions }: Place,
+  job: Job,
+  name: string,
+): Promise<{ persona: string; label: string; isScripted: boolean }> {
+  const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
+    next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
+  });
+  if (!ID_TOKEN.test(name)) throw unknown;
+  const preset = presetNamed(name);
+  const directories =
+    project === undefined
+      ? []
+      : [planePaths(target.state).installedPersonas(target.space), personaDirectory(target, project)];
+  const base =
+    preset === undefined
+      ? readFilePersona(directories, name)
+      : parsePersona(`---\nagent: ${preset}\n---\n${INSTRUCTIONS[job]}`, job).persona;
+  if (base === undefined) {
+    const [known] = (await agents.personas(name)).personas;
+    if (known === undefined) throw unknown;
+    if (permissions === undefined) return { persona: name, label: name, isScripted: known.agent === "scripted" };
+    throw new UsageError(`--permissions cannot change the persona ${name}, which is not a file on this machine`, {
+      next: "omit --permissions, or use a preset",
+    });
+  }
+  const isScripted = base.agent === "scripted";
+  const persona: Persona = { ...base, name: job, permissions: permissions ?? base.permissions };
+  // A manager accepts these two settings only from a file.
+  if (job === "coder" && project !== undefined) {
+    if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
+    if (isScripted) persona.launchOptions = { [EDIT_OPTION]: "true" };
+  }
+  const text = formatPersona(persona);
+  // The name depends on the text, so that runs with different options never share a file.
+  const stored = `do-${job}-${digestHex(digestOf(text)).slice(0, 8)}`;
+  await storePersona(agents, target, stored, text);
+  const program = preset === undefined && base.agent !== undefined ? `${name}, ${base.agent}` : name;
+  return { persona: stored, label: isScripted ? `${program} (an example agent without a model)` : program, isScripted };
+}
+
+/** Throws if no manager can start one of the personas, and prints warnings such as a missing sign-in. */
+export async function checkAgents(agents: Agents, personas: Record<Job, string>, out: Output): Promise<void> {
+  const checked = Object.entries(personas).map(async ([job, name]) => {
+    const checks = (await agents.personas(name)).personas.flatMap((persona) => persona.checks ?? []);
+    const findings = checks.flatMap((check) => check.findings);
+    const error = findings.find(({ level }) => level === "error");
+    if (error !== undefined && checks.every(({ agent }) => agent === undefined)) {
+      throw notExecuted(ErrorCode.FailedPrecondition, `cannot start the ${job}: ${error.message}`, error.next);
+    }
+    return [job, findings.filter(({ level }) => level === "warning")] as const;
+  });
+  printLaunchFindings(out, groupFindings(await Promise.all(checked)));
+}

@@ -1,0 +1,38 @@
+/** Checks the Git checkout that `cotal do` starts from. It changes nothing there. */
+import { spawnSync } from "node:child_process";
+import { resolve } from "node:path";
+import { isOnPath } from "../../../services/manager/runner/command.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { warn } from "../../core/connection/project-notices.ts";
+import type { Output } from "../../core/output/output.ts";
+
+const git = (cwd: string, ...args: string[]): string =>
+  spawnSync("git", ["--no-optional-locks", ...args], { cwd, encoding: "utf8" }).stdout?.trim() ?? "";
+
+/** Returns the branch on which a change would land. */
+export function requireBranch(directory: string): string {
+  const refuse = (problem: string, next: string): Error =>
+    notExecuted(ErrorCode.FailedPrecondition, `cannot work in ${resolve(directory)}: ${problem}`, next);
+  if (git(directory, "rev-parse", "--verify", "--quiet", "HEAD") === "") {
+    throw refuse("git finds no repository with a commit there", "run git init if necessary, and commit your files");
+  }
+  const branch = git(directory, "branch", "--show-current");
+  if (branch === "") throw refuse("no branch is checked out", "switch to the branch on which the change should land");
+  return branch;
+}
+
+/** Warns before the work starts of what would surprise the user at its end. */
+export function warnOfCheckout(out: Output, directory: string, isPullRequest: boolean): void {
+  if (git(directory, "status", "--porcelain", "--", ".", ":!.cotal", ":!cotal.yaml", ":!do.js", ":!review.js") !== "")
+    warn(out, "the agents and the tests do not see your uncommitted changes", "commit them if the task needs them");
+  if (git(directory, "var", "GIT_AUTHOR_IDENT") === "")
+    warn(
+      out,
+      "Git has no identity, so the author will be Cotal <agent@cotal.invalid>",
+      "set user.name and user.email with git config",
+    );
+  if (!isPullRequest) return;
+  if (!isOnPath("gh", process.env)) warn(out, "--pr needs gh, which was not found", "install it and sign in");
+  if (git(directory, "branch", "--remotes", "--contains", "HEAD") === "")
+    warn(out, "your last commit is not on a remote, so no pull request can be opened yet", "push this branch");
+}

@@ -1,0 +1,31 @@
+/** Makes sure that the project's local space is running, for `cotal do`. */
+import { spawnSync } from "node:child_process";
+import { runningPlane } from "../../../launcher/plane-record.ts";
+import { programPath } from "../../../launcher/program-path.ts";
+import { addProjectSpace, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
+import { type CommonOptions, choosesSpace, resolveTarget } from "../../core/connection/target.ts";
+import type { Output } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { ownCommand, shellQuote } from "../../core/own-command.ts";
+
+/** Returns false if `cotal up` failed, after printing its error. Does nothing if the options name a server. */
+export async function startSpace(options: CommonOptions, out: Output): Promise<boolean> {
+  const { state, hasExplicitServer } = resolveTarget(options);
+  if (hasExplicitServer) return true;
+  if (runningPlane(state)?.phase === "ready") {
+    if (!choosesSpace(options)) await addProjectSpace(state, out);
+    warnOfUnusedSettings(out, state);
+    return true;
+  }
+  out.note("Starting a local space.");
+  const flags = [...(options.space === undefined ? [] : ["--space", options.space]), ...(out.json ? ["--json"] : [])];
+  const up = [programPath("cli/main"), "up", "--detach", "--state", state, ...flags];
+  const { status, stdout } = spawnSync(process.execPath, up, { stdio: ["ignore", "pipe", "inherit"] });
+  if (status !== 0) {
+    process.stdout.write(stdout ?? "");
+    return false;
+  }
+  const down = `${ownCommand()} down${options.state === undefined ? "" : ` --state ${shellQuote(state)}`}`;
+  out.note(oneLine(`Anyone who can read ${state} can use the space. It runs until: ${down}`), "");
+  return true;
+}

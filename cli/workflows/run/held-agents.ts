@@ -1,0 +1,55 @@
+/** Says what is holding up a run's agents. Without it, a run whose agent waits for an approval would look hung. */
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Approval, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+
+export const waitsForAgent = ({ kind, state }: RunStep): boolean =>
+  state === "pending" && (kind === "turn" || kind === "ask");
+
+export const isRequestOf = ({ name, owner }: AgentInfo, { endpoint, approval }: Approval): boolean =>
+  endpoint === EndpointName.Manager && approval.source === `agent ${name}` && approval.owner === owner;
+
+/** Returns a function that prints what it has not printed at its last call. It prints no JSON, and never rejects. */
+export function heldAgentsPrinter(
+  session: Session | undefined,
+  runId: string,
+  out: Output,
+  { ended, withRequests }: { readonly ended?: AbortSignal; readonly withRequests: boolean },
+): () => Promise<void> {
+  let printed: string[] = [];
+  let mayAsk = !out.json;
+  return async () => {
+    if (session === undefined || !mayAsk) return;
+    const texts = await describeAgents(session, runId, withRequests).catch((thrown: unknown) => {
+      const { code, message } = toCotalError(thrown);
+      mayAsk = code !== ErrorCode.PermissionDenied;
+      return [`Cannot see whether its agents are waiting: ${oneLine(message)}`];
+    });
+    if (ended?.aborted === true) return;
+    out.lines(...texts.filter((text) => !printed.includes(text)));
+    printed = texts;
+  };
+}
+
+async function describeAgents(session: Session, run: string, withRequests: boolean): Promise<string[]> {
+  const { agents } = await agentsOf(session).list({ run });
+  const approvals =
+    withRequests && agents.some(({ state }) => state === "waiting") ? await approvalsOf(session).list() : [];
+  const requestsOf = (agent: AgentInfo): string[] =>
+    approvals
+      .filter((approval) => isRequestOf(agent, approval))
+      .map(
+        ({ id, approval }) =>
+          `${agent.name} is waiting for your approval: ${indented(approval.prompt, 4)}\n  next: cotal approve ${id}, or cotal deny ${id}`,
+      );
+  return agents.flatMap((agent) => [
+    ...(agent.detail === undefined ? [] : [`${agent.name}: ${indented(agent.detail, 4)}`]),
+    ...requestsOf(agent),
+  ]);
+}

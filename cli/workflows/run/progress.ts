@@ -1,0 +1,189 @@
+/** Prints a run's steps and state, once or as they happen. */
+import { pause } from "../../../shared/core/async/wait.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { truncate } from "../../../shared/workflows/language/diagnostics.ts";
+import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { Change, ExecResult, LandResult } from "../../../shared/agents/contract/workspace.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { Exit } from "../../core/exit.ts";
+import type { Item, Output } from "../../core/output/output.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+import { formatAge, isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
+import { shellQuote } from "../../core/own-command.ts";
+import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
+import { type RunContext, questionAsker, takesKey } from "./questions.ts";
+
+const DETAIL_WIDTH = 70;
+const AGENT_POLL_MS = 2000;
+const QUESTION_POLL_MS = 500;
+const TURN_ANSWER = `'{"status":"done","note":"TEXT"}'`;
+const STYLES = { pending: "yellow", ok: "green", failed: "red", cancelled: "dim", refused: "red" } as const;
+/** An unfinished run keeps its latest error until it next waits, so a running one may have recovered. */
+const RETRY_LABELS: Partial<Record<Run["state"], string>> = { waiting: "Retrying after ", running: "Retried after " };
+
+export const runItem = (run: RunSummary): Item => ({ kind: "run", ...withIsoTimestamps(run, "createdAt", "endedAt") });
+
+export function stepItem({ kind, ...step }: RunStep): Item {
+  return { kind: "step", type: kind, ...withIsoTimestamps(step, "startedAt", "endedAt", "deadline") };
+}
+
+export const takesAnswer = ({ kind, held, participant }: RunStep): boolean =>
+  kind === "checkpoint" || held === true || participant !== undefined;
+
+export const formatDuration = (ms: number): string => (ms < 1000 ? `${Math.max(0, ms)}ms` : formatAge(ms));
+
+/**
+ * Returns a label such as `  lint: turn fix (2)`, for the second turn named `fix` in the branch `lint`. A step's key
+ * ends with `/b:BRANCH` if it is in a branch, and then `/STEP#OCCURRENCE`, counted from 0.
+ */
+export function stepLabel({ key, depth, kind, name }: RunStep): string {
+  const [, branch, occurrence = "0"] = /(?:\/b:([^/]*))?\/[^/]*#(\d+)$/.exec(key) ?? [];
+  const words = [branch && `${branch}:`, kind, name, occurrence !== "0" && `(${Number(occurrence) + 1})`];
+  return "  ".repeat(depth) + oneLine(words.filter(Boolean).join(" "));
+}
+
+export const stepState = (out: Output, { state }: RunStep): string => out.style(STYLES[state], state.padEnd(9));
+
+export function stepDetail({ kind, result, error, child }: RunStep): string {
+  const fields = isObject(result) ? result : {};
+  const exec = ExecResult.safeParse(result).data;
+  const change = Change.safeParse(result).data;
+  const land = LandResult.safeParse(result).data;
+  const summaries: Record<string, unknown> = {
+    spawn: fields["agent"],
+    participant: fields["agent"],
+    turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
+    checkpoint: fields["value"] ?? fields["status"],
+    post: "",
+    child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
+    exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
+    diff: change && describeChange(change).split("\n")[0],
+    land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
+  };
+  const detail = error?.message ?? summaries[kind] ?? result ?? "";
+  return oneLine(truncate(typeof detail === "string" ? detail : JSON.stringify(detail), DETAIL_WIDTH));
+}
+
+/** Says what a pending step waits for and, for a checkpoint, how to answer it. */
+export function waitingLines(runId: string, step: RunStep): string[] {
+  const { prompt, schema, ...input } = isObject(step.input) ? step.input : {};
+  const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
+  if (step.child !== undefined) return ["Waiting for a child run.", `  next: cotal run show ${step.child}`];
+  if (step.held === true) {
+    return [
+      `Waiting for a person${until}: ${stepLabel(step).trim()} was interrupted, and its work may or may not be done.`,
+      `  next: find out, then give its result: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value JSON`,
+    ];
+  }
+  if (step.participant !== undefined) {
+    const notices = step.participant.notices.map((notice) => `Notice from the workflow: ${notice}`);
+    const task = [typeof prompt === "string" ? prompt : stepLabel(step).trim(), ...notices].join("\n");
+    const answer = schema === undefined ? TURN_ANSWER : `JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
+    return [
+      `Waiting for ${oneLine(step.participant.id.replace(/^.*\./, ""))}, who started the run${until}: ${indented(task, 4)}`,
+      `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value ${answer}`,
+    ];
+  }
+  if (step.kind !== "checkpoint") {
+    const subject = input["agent"] ?? input["event"] ?? input["endpoint"] ?? input["persona"] ?? input["command"];
+    return [
+      `Waiting for ${stepLabel(step).trim()}${subject === undefined ? "" : ` ${oneLine(JSON.stringify(subject))}`}${until}.`,
+    ];
+  }
+  const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
+  const change = Change.safeParse(input["change"]).data;
+  return [
+    `Waiting for a person${until}: ${indented(typeof prompt === "string" ? prompt : "", 4)}`,
+    ...(change === undefined ? [] : [`    ${indented(describeChange(change), 4)}`]),
+    // Unlike its name, a step's key cannot also match a later question.
+    `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))}${value}`,
+  ];
+}
+
+export function printRun(out: Output, { log: _log, ...run }: Run, extra: object = {}): void {
+  const { runId, state, error, output, cancelledBy, parent, continuedFrom, continuedAs } = run;
+  const took = run.endedAt === undefined ? "" : ` after ${formatDuration(run.endedAt - run.createdAt)}`;
+  const verb = {
+    running: "is running",
+    waiting: "is waiting",
+    paused: "is paused",
+    completed: "completed",
+    failed: "failed",
+    cancelled: `was cancelled by ${cancelledBy}`,
+  };
+  const lines = [
+    continuedAs === undefined
+      ? `Run ${runId} ${verb[state]}${took}.`
+      : `Run ${runId} continued as run ${continuedAs}. The latest run ${verb[state]}${took}.`,
+    ...(parent === undefined ? [] : [`  It is a child of run ${parent.run}.`]),
+    ...(continuedFrom === undefined ? [] : [`  It continues run ${continuedFrom}.`]),
+    ...(error === undefined ? [] : [`  ${RETRY_LABELS[state] ?? ""}${error.code}: ${error.message}`]),
+    ...(error?.frame?.split("\n") ?? []).map((line) => `  ${line}`),
+    ...(error?.next === undefined ? [] : [`  next: ${error.next}`]),
+    ...(state === "completed" ? [`Output: ${JSON.stringify(output)}`] : []),
+  ];
+  out.item({ ...runItem(run), ...extra }, ...lines.map(oneLine));
+}
+
+function reportRun(out: Output, run: Run): Exit {
+  printRun(out, run);
+  return run.state === "completed" ? Exit.Done : Exit.Refused;
+}
+
+/** Prints progress, and on a terminal takes answers, until the run ends or pauses. Returns the command's exit code. */
+export async function followRun(
+  context: RunContext,
+  runId: string,
+  reportEnd = (run: Run): Exit => reportRun(context.out, run),
+): Promise<Exit> {
+  const { runs, session, out } = context;
+  const pending = new Map<string, RunStep>();
+  const ended = new AbortController();
+  const askQuestions = await questionAsker(context, runId, ended.signal, () => [...pending.values()].some(takesKey));
+  const printHeld = heldAgentsPrinter(session, runId, out, { ended: ended.signal, withRequests: !askQuestions });
+  const watch = async (
+    pollMs: number,
+    wanted: (step: RunStep) => boolean,
+    act?: () => Promise<void>,
+  ): Promise<void> => {
+    while (act !== undefined && !ended.signal.aborted) {
+      if ([...pending.values()].some(wanted)) await act();
+      await pause(pollMs, ended.signal);
+    }
+  };
+  void watch(AGENT_POLL_MS, waitsForAgent, printHeld);
+  const asking = watch(QUESTION_POLL_MS, (step) => waitsForAgent(step) || takesKey(step), askQuestions);
+  try {
+    for await (const event of runs.follow(runId)) {
+      if (event.kind === "log") {
+        out.item(event, `${"log".padEnd(9)}  ${indented(event.text, 11)}`);
+        if (event.continuedAs === undefined) continue;
+        // Questions and agents belong to one run.
+        ended.abort();
+        await asking;
+        return followRun(context, event.continuedAs, reportEnd);
+      } else if (event.kind === "step") {
+        await printProgress(context, runId, event.step, askQuestions !== undefined);
+        if (event.step.state === "pending") pending.set(event.step.key, event.step);
+        else pending.delete(event.step.key);
+      } else {
+        ended.abort();
+        await asking;
+        return reportEnd(event.run);
+      }
+    }
+    return Exit.Refused;
+  } finally {
+    ended.abort();
+  }
+}
+
+async function printProgress({ runs, out }: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
+  out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${stepDetail(step)}`.trimEnd());
+  if (!takesAnswer(step) || step.state !== "pending" || out.json) return;
+  // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
+  const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
+  const full = pending?.steps.find(({ key }) => key === step.key);
+  if (!asks || full === undefined || !takesKey(full)) out.lines(...waitingLines(runId, full ?? step));
+}

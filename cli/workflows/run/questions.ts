@@ -1,0 +1,193 @@
+/** Asks the person at the terminal about a run's checkpoints, and about its agents' requests to use tools. */
+import { pause } from "../../../shared/core/async/wait.ts";
+import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Approval, type Approvals, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import type { Runs } from "../../../shared/workflows/client/types.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import { describeChange } from "../../../shared/agents/contract/change-summary.ts";
+import { CheckpointResponse } from "../../../shared/checkpoints/contract/shapes.ts";
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { totalUsage } from "../../../shared/agents/contract/usage.ts";
+import { Change } from "../../../shared/agents/contract/workspace.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import { formatCost } from "../../agents/format.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { colourDiff } from "../../core/output/diff.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine } from "../../core/output/text.ts";
+import { canApproveAlways } from "../../checkpoints/commands/approvals.ts";
+import { readDiff } from "./diff.ts";
+import { isRequestOf } from "./held-agents.ts";
+import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
+
+export type RunContext = {
+  readonly runs: Runs;
+  readonly session: Session | undefined;
+  readonly target: Target;
+  readonly out: Output;
+};
+type Context = RunContext & { readonly runId: string; readonly approvals: Approvals };
+type Question = { readonly lines: readonly string[]; readonly noteLabel: string; readonly mayRemember: boolean };
+
+const POLL_MS = 1000;
+const MAX_DIFF_LINES = 1000;
+
+/** A checkpoint with a schema needs more than a key. */
+export const takesKey = ({ kind, input }: RunStep): boolean =>
+  kind === "checkpoint" && !(isObject(input) && input["schema"] !== undefined);
+
+/**
+ * Returns a function that asks each open question of the run once, or undefined if nobody can answer here. That
+ * function prints errors instead of rejecting. It leaves a checkpoint for later until `isAnnounced`, so that the lines
+ * of earlier steps do not appear inside its question.
+ */
+export async function questionAsker(
+  { session, ...rest }: RunContext,
+  runId: string,
+  ended: AbortSignal = new AbortController().signal,
+  isAnnounced = (): boolean => true,
+): Promise<(() => Promise<void>) | undefined> {
+  const { out } = rest;
+  if (session === undefined || out.json || !hasKeyboard()) return undefined;
+  const approvals = approvalsOf(session);
+  if ((await approvals.list().catch(() => undefined)) === undefined) return undefined;
+  const context = { ...rest, session, runId, approvals };
+  const asked = new Set<string>();
+  let lastProblem = "";
+  const askNext = async (): Promise<boolean> => {
+    const open = (await approvals.list()).filter(({ id, schema }) => !asked.has(id) && schema === undefined);
+    if (open.length === 0) return false;
+    // An actor may answer a run's checkpoints without the right to list agents.
+    const { agents } = await agentsOf(session)
+      .list({ run: runId })
+      .catch(() => ({ agents: [] }));
+    const agentOf = (approval: Approval): AgentInfo | undefined => agents.find((each) => isRequestOf(each, approval));
+    const isCheckpoint = ({ endpoint, approval }: Approval): boolean =>
+      endpoint === EndpointName.Workflow && approval.source === `run ${runId}` && isAnnounced();
+    const approval = open.find((each) => isCheckpoint(each) || agentOf(each) !== undefined);
+    if (approval === undefined) return false;
+    const agent = agentOf(approval);
+    const question = agent ? toolQuestion(out, approval, agent) : await checkpointQuestion(context, approval, agents);
+    if (ended.aborted) return false;
+    await ask(context, approval, question, ended);
+    asked.add(approval.id);
+    return true;
+  };
+  return async () => {
+    try {
+      while (await askNext()) lastProblem = "";
+    } catch (thrown) {
+      const problem = `Cannot take answers at the moment: ${oneLine(toCotalError(thrown).message)}`;
+      if (problem !== lastProblem && !ended.aborted) out.lines(problem);
+      lastProblem = problem;
+    }
+  };
+}
+
+function toolQuestion(out: Output, request: Approval, { name }: AgentInfo): Question {
+  return {
+    lines: [
+      out.style("bold", `${name} is waiting for your approval:`),
+      `    ${colourDiff(out, request.approval.prompt).replaceAll("\n", "\n    ")}`,
+    ],
+    noteLabel: `Reason for ${name} (optional): `,
+    mayRemember: canApproveAlways(request),
+  };
+}
+
+async function checkpointQuestion(context: Context, { approval }: Approval, agents: AgentInfo[]): Promise<Question> {
+  const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
+  // Parallel checkpoints can have the same name, but each prompt ends with its own change.
+  const change = steps
+    .flatMap(({ input }) => (isObject(input) && Change.safeParse(input["change"]).data) || [])
+    .find((each) => approval.prompt.endsWith(describeChange(each).toWellFormed()));
+  const prompt = indented(approval.prompt, 2);
+  return {
+    lines:
+      change === undefined
+        ? [prompt]
+        : [...(await diffLines(context, change)), "", prompt, `  ${describeCost(agents)}`],
+    noteLabel: change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ",
+    mayRemember: false,
+  };
+}
+
+async function diffLines(context: Context, change: Change): Promise<string[]> {
+  const { out, runId } = context;
+  try {
+    const lines = (await readDiff(context, change)).toString().trimEnd().split("\n");
+    const more = lines.length - MAX_DIFF_LINES;
+    const rest = `${more} more lines are not shown. Read them with: cotal run diff ${runId}`;
+    return [
+      colourDiff(out, lines.slice(0, MAX_DIFF_LINES).join("\n")),
+      ...(more > 0 ? [out.style("yellow", rest)] : []),
+    ];
+  } catch (thrown) {
+    return [out.style("yellow", oneLine(`Warning: ${toCotalError(thrown).message}`))];
+  }
+}
+
+function describeCost(agents: readonly AgentInfo[]): string {
+  const { tokens } = totalUsage(agents);
+  const isPriced = agents.some(({ cost }) => cost !== undefined);
+  const costs = agents.map(({ agent, cost }) => `${formatCost(cost)} (${oneLine(agent)})`);
+  return `Cost: ${isPriced ? costs.join(" + ") : "unknown"}${tokens === undefined ? "" : `, for ${tokens} tokens`}`;
+}
+
+async function ask(
+  { out, approvals }: Context,
+  approval: Approval,
+  question: Question,
+  ended: AbortSignal,
+): Promise<void> {
+  out.lines("", ...question.lines);
+  const closed = new AbortController();
+  const signal = AbortSignal.any([ended, closed.signal]);
+  const watch = async (): Promise<void> => {
+    for (await pause(POLL_MS, signal); !signal.aborted; await pause(POLL_MS, signal)) {
+      const open = await approvals.list().catch(() => undefined);
+      if (open?.some(({ id }) => id === approval.id) === false) closed.abort();
+    }
+  };
+  void watch();
+  const answer = hasKeyboard() ? await readAnswer(out, question, signal) : undefined;
+  const isGone = signal.aborted;
+  closed.abort();
+  const gone = "This question was answered elsewhere, or has ended.";
+  if (answer === undefined) {
+    return out.lines(isGone ? gone : `  next: cotal approve ${approval.id}, or cotal deny ${approval.id}`);
+  }
+  const { deny, ...response } = answer;
+  try {
+    await (deny === true ? approvals.deny(approval, response) : approvals.approve(approval, response));
+  } catch (thrown) {
+    const { code } = toCotalError(thrown);
+    if (code !== ErrorCode.Conflict && code !== ErrorCode.Expired) throw thrown;
+    out.lines(`${gone} Your answer did not count.`);
+  }
+}
+
+/** Returns undefined if the person leaves the question for later, or `signal` aborts. */
+async function readAnswer(
+  out: Output,
+  { noteLabel, mayRemember }: Question,
+  signal: AbortSignal,
+): Promise<CheckpointResponse | undefined> {
+  const choices = { y: "yes", n: "no", ...(mayRemember && { a: "always for this command and agent" }), l: "later" };
+  const menu = Object.entries(choices).map(([key, meaning]) => `[${key}] ${meaning}`);
+  const key = await readKey(out.style("bold", `${menu.join("  ")}: `), Object.keys(choices), signal);
+  if (key === "y") return {};
+  if (key === "a") return { value: { always: true } };
+  if (key !== "n") return undefined;
+  for (;;) {
+    const note = await readLine(noteLabel, signal);
+    if (note === undefined) return undefined;
+    const answer = CheckpointResponse.safeParse({ deny: true, ...(note !== "" && { note }) });
+    if (answer.success) return answer.data;
+    out.lines(`That note cannot be sent. ${answer.error.issues[0]?.message}.`);
+  }
+}

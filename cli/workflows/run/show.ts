@@ -1,0 +1,138 @@
+/** `cotal run list` and `show`: list workflow runs, and print one run's timeline and result. */
+import { type Command, Option } from "commander";
+import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
+import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { usageCells, usageTable } from "../../agents/format.ts";
+import { Exit, wholeNumber } from "../../core/exit.ts";
+import type { Output } from "../../core/output/output.ts";
+import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
+import { ago } from "../../core/output/time.ts";
+import { type Invocation, handle } from "../../program.ts";
+import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
+import { heldAgentsPrinter, waitsForAgent } from "./held-agents.ts";
+import {
+  followRun,
+  formatDuration,
+  printRun,
+  runItem,
+  stepDetail,
+  stepItem,
+  stepLabel,
+  stepState,
+  waitingLines,
+} from "./progress.ts";
+import { questionAsker, takesKey } from "./questions.ts";
+
+type ListOptions = OperatorFlag & { status?: RunState[]; name?: string; schedule?: string; limit: number };
+type ShowOptions = { follow?: boolean; keys?: boolean; source?: boolean };
+
+const MAX_PAGE = 200;
+const BAR_WIDTH = 20;
+
+export function registerShow(run: Command): void {
+  const listCommand = run
+    .command("list")
+    .description("List runs, newest first.")
+    .addOption(new Option("--status <states...>", "only runs in these states").choices(RunState.options))
+    .option("--name <text>", "only runs whose program name contains this text")
+    .option("--schedule <name>", "only runs that this schedule started")
+    .option("--limit <count>", "maximum number of runs", wholeNumber("--limit", 1, 1_000_000), 50)
+    .option(...OPERATOR_OPTION);
+  handle(listCommand, list);
+  const showCommand = run
+    .command("show <run>")
+    .description("Show a run's timeline, and its result or what it is waiting for.")
+    .option("-f, --follow", "show progress until the run ends")
+    .option("--keys", "show each step's key, for fork and migrate")
+    .option("--source", "print the run's program instead");
+  handle(showCommand, show);
+}
+
+function list(invocation: Invocation<ListOptions>): Promise<void> {
+  const { options, out } = invocation;
+  const { status: states, name, schedule, limit } = options;
+  return withRuns(invocation, async (runs) => {
+    const found: RunSummary[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await runs.list({ states, name, schedule, cursor, limit: Math.min(MAX_PAGE, limit - found.length) });
+      found.push(...page.runs);
+      ({ cursor } = page);
+    } while (cursor !== undefined && found.length < limit);
+    for (const run of found) out.item(runItem(run));
+    const rows = found.map((run) =>
+      [
+        run.runId,
+        run.name,
+        run.continuedAs === undefined ? run.state : "continued",
+        ago(Date.now(), run.createdAt),
+        run.error?.code ?? "",
+      ].map(oneLine),
+    );
+    out.lines(...tableWithHeader(["run", "program", "state", "started", "problem"], rows));
+    if (found.length === 0) out.note("No runs. Start one with: cotal run start FILE");
+    if (cursor !== undefined) out.note("There are more runs. Raise --limit to see them.");
+  });
+}
+
+function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
+  const { options, out } = invocation;
+  return withRuns(invocation, async (runs, _caller, session) => {
+    const context = { runs, session, target: invocation.target(), out };
+    if (options.follow === true) return followRun(context, runId);
+    const run = await runs.get(runId, { program: options.source });
+    if (run.program !== undefined) {
+      out.item(runItem(run), indented(run.program.source.replaceAll("\r\n", "\n").trimEnd(), 0));
+      return Exit.Done;
+    }
+    const { steps } = await readAllSteps(runs, runId);
+    printTimeline(out, run, steps, options.keys === true);
+    const pending =
+      run.endedAt === undefined ? steps.filter(({ state, kind }) => state === "pending" && kind !== "defer") : [];
+    // A nested step's key starts with its parent's key. Only steps without a pending child are shown as waiting.
+    const innermost = pending.filter(({ key }) => !pending.some((other) => other.key.startsWith(`${key}/`)));
+    printRun(out, run, { waitingFor: innermost.map(({ key }) => key) });
+    out.lines(...innermost.flatMap((step) => waitingLines(runId, step)));
+    const hasQuestions = innermost.some((step) => waitsForAgent(step) || takesKey(step));
+    const askQuestions = hasQuestions ? await questionAsker(context, runId) : undefined;
+    if (innermost.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
+    await askQuestions?.();
+    if (run.stopping) out.lines("Its steps and agents are still being stopped.");
+    return Exit.Done;
+  });
+}
+
+function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKeys: boolean): void {
+  // A fork reuses steps of an earlier run, so its first step can have started before the fork was created.
+  const from = Math.min(run.createdAt, steps[0]?.startedAt ?? Infinity);
+  const to = Math.max(run.endedAt ?? Date.now(), from + 1);
+  const column = (at: number): number => Math.min(BAR_WIDTH - 1, Math.floor(((at - from) / (to - from)) * BAR_WIDTH));
+  const hasUsage = steps.some(({ usage }) => usage !== undefined);
+  const rows = steps.map((step) => {
+    const { startedAt, endedAt = to } = step;
+    const bar = ""
+      .padEnd(column(startedAt), "·")
+      .padEnd(column(endedAt) + 1, "█")
+      .padEnd(BAR_WIDTH, "·");
+    const label = withKeys ? oneLine(step.key) : stepLabel(step);
+    return [
+      String(step.line ?? ""),
+      label,
+      stepState(out, step),
+      bar,
+      formatDuration(endedAt - startedAt),
+      ...(step.usage ? usageCells(step.usage) : hasUsage ? ["", ""] : []),
+      stepDetail(step),
+    ];
+  });
+  for (const step of steps) out.item(stepItem(step));
+  out.lines(
+    ...tableWithHeader(
+      ["line", "step", "state", "timeline", "took", ...(hasUsage ? ["tokens", "cost"] : []), "result"],
+      rows,
+    ),
+  );
+  for (const { text } of run.log) out.item({ kind: "log", text }, `log: ${indented(text, 5)}`);
+  if (rows.length > 0) out.lines("");
+  if (run.usage !== undefined) out.lines(...usageTable(run.usage), "");
+}
