@@ -1,5 +1,5 @@
 # For each alert in rules.yml, a case that fires it and a near miss that does not. Samples are 15 seconds apart.
-# Run with `promtool test rules deploy/rules.test.yml`, as test/container/rules.test.ts does.
+# Run with `promtool test rules deploy/rules.test.yml`, as test/container/rules.slow.test.ts does.
 rule_files: [rules.yml]
 evaluation_interval: 15s
 tests:

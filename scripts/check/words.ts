@@ -2,7 +2,7 @@
 import { type Finding, type Tree } from "./tree.ts";
 
 /** These files contain the patterns themselves. */
-const EXEMPT: ReadonlySet<string> = new Set(["scripts/check/words.ts", "test/unit/scripts/words.test.ts"]);
+const EXEMPT: ReadonlySet<string> = new Set(["scripts/check/words.ts", "test/scripts/unit/words.test.ts"]);
 
 const WORDS: readonly { readonly what: string; readonly pattern: RegExp }[] = [
   { what: "a machine-specific path", pattern: /(?<![\w.\-})\]])\/(?:work|root|Users\/\w+)(?![\w-])/ },

@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import { agentsOf } from "../../shared/agents/client/agents.ts";
 import type { Session } from "../../shared/sdk/index.ts";
-import { POLL, inManager } from "../support/compose-team.ts";
-import type { Compose } from "../support/compose.ts";
+import { POLL, inManager } from "./support/compose-team.ts";
+import type { Compose } from "./support/compose.ts";
 
 /** Waits for a list of paths, then reports which of them it can open. It leaves a detached process behind. */
 const PROBE = `

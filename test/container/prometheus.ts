@@ -1,7 +1,7 @@
 /** Queries a compose project's Prometheus, and shortens its intervals in a copy of the repository. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Compose } from "../support/compose.ts";
+import type { Compose } from "./support/compose.ts";
 import type { Checkout } from "../support/documented.ts";
 
 export type Series = { readonly metric: Readonly<Record<string, string>>; readonly value: readonly [number, string] };

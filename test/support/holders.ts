@@ -13,7 +13,7 @@ import { type Credential } from "../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { mintUser, readUserJwt } from "../../shared/profiles/jwt.ts";
 import { type SigningKey, newKey } from "../../shared/core/keys/keys.ts";
-import type { Person } from "../broker/expected/kit.ts";
+import type { Person } from "../profiles/expected/kit.ts";
 import type { TestSpace } from "./space.ts";
 
 export const personOf = ({ view }: Credential): Person => ({

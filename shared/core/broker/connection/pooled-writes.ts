@@ -3,7 +3,7 @@
  * `ArrayBuffer` for every protocol line and every flush, and a call writes three lines.
  *
  * This replaces two methods that nats.js does not document, on one connection only. If they are missing, the
- * connection is left as it is. `test/broker/facts/pooled-writes.test.ts` fails if an upgrade changes them.
+ * connection is left as it is. `test/core/facts/pooled-writes.test.ts` fails if an upgrade changes them.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 

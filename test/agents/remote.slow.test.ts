@@ -1,0 +1,345 @@
+/** Remote managers in this process, in a space whose own manager runs nothing. The tests run in order. */
+import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { exchangeAt } from "../../cli/identity/sign-in.ts";
+import { operatorCredentials, withClient } from "../../cli/core/connection/operator.ts";
+import { resolveTarget } from "../../cli/core/connection/target.ts";
+import {
+  consumeBootstrapFile,
+  registerAsEnvironment,
+  registerAsPerson,
+  registerAsPlatform,
+} from "../../cli/agents/manager/registration.ts";
+import { planePaths } from "../../launcher/state-folder.ts";
+import { claimInstance } from "../../services/manager/instance.ts";
+import { operationsWithoutExecution } from "../../services/manager/no-execution.ts";
+import { relayOn } from "../../services/manager/remote/hosting.ts";
+import { Link, type Register } from "../../services/manager/remote/link.ts";
+import { type RemoteOptions, runRemoteManager, servePeers } from "../../services/manager/remote/manager.ts";
+import type { Relay } from "../../services/manager/relay/api.ts";
+import { type AgentInfo, type Agents, agentsOf, attach } from "../../shared/agents/client/index.ts";
+import { agentExchange } from "../../shared/identity/client/agent-exchange.ts";
+import type { UserCredentials } from "../../shared/identity/client/identity.ts";
+import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
+import { runsOf } from "../../shared/workflows/client/index.ts";
+import { createLog } from "../../shared/daemon/process/log.ts";
+import { notExecuted } from "../../shared/core/contract/errors.ts";
+import type { SpawnGoal } from "../../shared/agents/rows.ts";
+import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
+import { REMOTE_CLUSTER } from "../../shared/agents/contract/remote.ts";
+import { newAgentSecret } from "../../shared/daemon/managed-identities.ts";
+import { matching } from "../support/cli.ts";
+import { type ManagedSpace, credentialsOf, startManagedSpace } from "../support/managed-space.ts";
+import {
+  CAPABILITIES,
+  type Laptop,
+  POLL,
+  createWorkspace,
+  expectOutageSurvived,
+  expectRevocationDisconnects,
+  expectWorkflowTurn,
+} from "./support/remote-manager.ts";
+import { createRepository, git } from "../support/repository.ts";
+import { startLink } from "../support/tcp-link.ts";
+
+const DENIED = { code: "permission-denied" };
+const NOT_FOUND = { code: "not-found" };
+const NO_PERMISSIONS = { allowSubscribe: [], allowPublish: [], capabilities: [] };
+
+const cleanup = new AsyncDisposableStack();
+let space: ManagedSpace;
+let laptop: Laptop;
+let agents: Agents;
+let resident: AgentInfo;
+let isSignedOut = false;
+
+const target = () => resolveTarget({ state: space.plane.state });
+/** Without the access secret, which a remote user does not have. */
+const exchange = () => ({ url: exchangeAt(target(), undefined).url });
+
+function asPerson(subject: string, name: string): Register {
+  const user = credentialsOf(space.plane.state, subject, "cli") as UserCredentials;
+  return registerAsPerson(user, exchange, { name, installation: name.padEnd(26, "0") });
+}
+
+function hostingIn(name: string) {
+  const directory = join(space.root, name);
+  return { ...createWorkspace(directory), data: join(directory, "data"), capacity: 4, exchange: exchange().url };
+}
+
+async function startRemote(options: Pick<RemoteOptions, "register"> & Partial<RemoteOptions>) {
+  const [stopping, ready] = [new AbortController(), Promise.withResolvers<string>()];
+  let isDegraded = false;
+  const running = runRemoteManager({
+    space: "main",
+    server: space.plane.server,
+    log: createLog({ service: "manager", level: "silent" }),
+    signal: stopping.signal,
+    onReady: ready.resolve,
+    onProblem: (problem) => void (isDegraded = problem !== undefined),
+    ...options,
+  });
+  const stopped = running.catch(ready.reject);
+  cleanup.defer(() => (stopping.abort(), stopped));
+  return { instanceId: await ready.promise, isDegraded: () => isDegraded, running };
+}
+
+beforeAll(async () => {
+  addBuiltinEndpoint("auth", AUTHORITY_CLUSTER);
+  addBuiltinEndpoint("manager", REMOTE_CLUSTER);
+  space = await startManagedSpace({ COTAL_MANAGER_EXECUTION: "none" }, undefined, ["workflow"]);
+  cleanup.defer(space.stop);
+  const session = await space.openStranger("ana", CAPABILITIES);
+  const link = await startLink(space.plane.port, (close) => cleanup.defer(close));
+  const register: Register = (step) =>
+    isSignedOut
+      ? Promise.reject(notExecuted("unauthenticated", "your sign-in expired"))
+      : asPerson("ana", "laptop")(step);
+  const manager = await startRemote({ register, server: link.url, hosting: hostingIn("laptop"), renewMs: 3000 });
+  laptop = {
+    ...manager,
+    session,
+    connections: link.connections,
+    setLink: async (state) => link.block(state === "down"),
+  };
+  agents = agentsOf(session);
+  resident = await agents.spawn({ persona: "coder", name: "resident", on: "laptop" });
+}, 180_000);
+
+afterAll(() => cleanup.disposeAsync(), 120_000);
+
+test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and resolves no path", async () => {
+  expect(await space.agents.managers()).toMatchObject({
+    managers: [{ execution: "none", capacity: 0 }],
+    unreachable: [],
+  });
+  expect((await space.agents.personas()).personas).toEqual([]);
+  const refusal = { code: "failed-precondition", message: "this manager runs no agents" };
+  await expect(space.agents.spawn({ persona: "helper" })).rejects.toMatchObject(refusal);
+  for (const cwd of [".", "missing"])
+    await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
+  expect(readdirSync(planePaths(space.plane.state).managed("main"))).not.toContain("agents");
+});
+
+test("a workflow runs a command and lands its change on its owner's remote manager", async () => {
+  const workspace = join(space.root, "laptop");
+  createRepository(workspace, { "cotal.yaml": "commands:\n  touch: [touch]\n" });
+  const runs = runsOf(laptop.session);
+  const { runId } = await runs.start({
+    source: `await cotal.exec("touch", { name: "touch", worktree: "fix", args: ["new.txt"] });
+      cotal.output(await cotal.land(await cotal.diff("fix", { name: "change" }), { name: "land" }));`,
+  });
+  const { output } = await runs.result(runId);
+  expect(output).toEqual({ landed: true, commit: git(workspace, "rev-parse", "main") });
+  expect(existsSync(join(workspace, "new.txt"))).toBe(true);
+  const byAnotherOwner = space.agents.exec({ command: "touch", args: ["other.txt"], on: laptop.instanceId });
+  await expect(byAnotherOwner).rejects.toMatchObject(NOT_FOUND);
+});
+
+test.each([
+  ["local", "none"],
+  ["none", "local"],
+] as const)("W9.22 a manager that was created with execution %s cannot change to %s", (first, second) => {
+  const claim = (execution: "local" | "none" | undefined) => {
+    using releases = new DisposableStack();
+    return claimInstance(
+      { onClose: (release) => releases.defer(release) },
+      { data: join(space.root, first), execution },
+    );
+  };
+  const created = claim(first);
+  expect(() => claim(second)).toThrow("cannot be changed");
+  expect(claim(undefined)).toEqual(created);
+});
+
+test("a remote agent takes part in a workflow", () => expectWorkflowTurn(laptop));
+
+test("its owner attaches to it and approves its request", async () => {
+  const attachment = await attach(laptop.session, resident);
+  attachment.prompt("run npm test");
+  const approvals = approvalsOf(laptop.session);
+  await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
+  for (const request of await approvals.list()) await approvals.approve(request);
+  let last = "";
+  for await (const event of attachment.events) if ((last = JSON.stringify(event)).includes("approved")) break;
+  expect(last).toContain("approved");
+  await attachment.close();
+});
+
+test("W136R.04 a manager that cannot renew reports it, keeps its agents and starts none", async () => {
+  isSignedOut = true;
+  await expect.poll(laptop.isDegraded, POLL).toBe(true);
+  expect((await space.plane.run("manager", "list")).out).toContain("degraded: your sign-in expired");
+  expect((await space.plane.run("doctor")).out).toMatch(/warning remote managers: laptop .* is degraded: your sign-in/);
+  await expect(agents.spawn({ persona: "coder" })).rejects.toThrow("degraded");
+  await expect(agents.control(resident, "restart")).rejects.toThrow("degraded");
+  expect(await agents.turn({ agent: resident, prompt: "work 0" })).toMatchObject({ status: "done" });
+  isSignedOut = false;
+  await expect.poll(laptop.isDegraded, POLL).toBe(false);
+});
+
+test("W136R.04 it keeps its agents while its link is cut", () => expectOutageSurvived(laptop, resident.name));
+
+test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs that ignores the rules, cannot affect it", async () => {
+  const session = await space.openStranger("ben", CAPABILITIES);
+  const [theirs, { owner }] = [agentsOf(session), session.me.principal];
+  expect(await theirs.list()).toEqual({ agents: [], unreachable: [] });
+  for (const on of ["laptop", laptop.instanceId]) {
+    await expect(theirs.spawn({ persona: "coder", on })).rejects.toMatchObject(NOT_FOUND);
+    await expect(session.call("manager", "remote-remove", { manager: on })).rejects.toMatchObject(NOT_FOUND);
+  }
+
+  const launched = Promise.withResolvers<{ goal: SpawnGoal; relay: Relay; manager: string }>();
+  const answer = Promise.withResolvers<AgentInfo>();
+  const link = new Link({
+    broker: { servers: [space.plane.server] },
+    register: asPerson("ben", "faulty"),
+    onProblem: () => undefined,
+    onConnection: (connection, registration) =>
+      servePeers(connection, "main", registration, {
+        ...operationsWithoutExecution(registration.instanceId),
+        offer: () => ({ freeSlots: 1, hasRun: false }),
+        find: ({ agentId }) => ({ agentId, info: { ...resident, owner, name: "one" } }),
+        launch: (goal) => {
+          launched.resolve({
+            goal,
+            relay: relayOn(connection, "main", registration),
+            manager: registration.instanceId,
+          });
+          return answer.promise;
+        },
+      }),
+  });
+  onTestFinished(() => link.close());
+  await link.refresh();
+  const spawning = theirs.spawn({ persona: "any" }).catch(String);
+  const { goal, relay, manager } = await launched.promise;
+  const { secret, secretDigest } = newAgentSecret();
+  const claim = (name: string, change: object = {}) =>
+    relay("writeName", {
+      name,
+      expected: null,
+      next: { v: 1, state: "claimed", owner, name, manager, agentId: name, claimant: goal, secretDigest, ...change },
+    });
+  const { principal, uid } = laptop.session.me;
+  const unassigned = [
+    { ...goal, caller: { principal, uid } },
+    { ...goal, gen: goal.gen + 1 },
+  ];
+  for (const change of [
+    { owner: resident.owner },
+    { manager: resident.manager },
+    ...unassigned.map((claimant) => ({ claimant })),
+  ]) {
+    await expect(claim("resident", change)).rejects.toMatchObject(DENIED);
+  }
+  await expect(claim("cli", { state: "launching", lifecycleUid: session.me.uid })).rejects.toMatchObject(NOT_FOUND);
+  expect(await relay("readName", "resident")).toBeNull();
+  const enrol = (actor: string, change: object = {}) =>
+    relay("enrol", { actor, secretDigest, ...NO_PERMISSIONS, capabilities: ["spawn"], ...change });
+  await expect(enrol("one")).rejects.toMatchObject(NOT_FOUND);
+  expect([await claim("one"), await claim("two"), await claim("one", { agentId: "x" })]).toEqual([true, true, false]);
+  await expect(enrol("one", { capabilities: ["serve"] })).rejects.toMatchObject(DENIED);
+  const first = await enrol("one");
+  expect(await enrol("one")).toEqual({ ...first, parent: { owner, actor: "cli", uid: session.me.uid } });
+  await expect(enrol("one", { capabilities: [] })).rejects.toMatchObject({ code: "conflict" });
+  // The name is still `claimed`, so its row does not show that this actor is an agent.
+  const login = { kind: "agent", space: "main", owner, actor: "one", secret } as const;
+  const agent = await space.open({ ...login, exchange: agentExchange(exchange().url) });
+  const setPersona = (caller: typeof agent) => caller.call("manager", "persona-set", { name: "any", text: null });
+  await expect(setPersona(agent)).rejects.toThrow("a managed agent cannot change personas");
+  await agent.close();
+  // Claiming a person's name does not make them an agent.
+  expect(await claim("cli")).toBe(true);
+  expect((await setPersona(session)).data).toMatchObject({ changed: false });
+  await expect(enrol("two")).rejects.toMatchObject(DENIED);
+  await expect(relay("signSession", { id: `${resident.owner}.cli`, lifecycleUid: uid })).rejects.toMatchObject(DENIED);
+  answer.resolve(resident);
+  expect(await spawning).toContain("answered for another");
+  await expect(theirs.despawn("one")).rejects.toThrow("answered for another");
+  for (const actor of ["one", "one", "resident"]) await relay("retire", { actor, secretDigest });
+  await expect(relay("resume", { actor: "one", secretDigest })).rejects.toMatchObject(NOT_FOUND);
+  expect(await agents.get(resident)).toMatchObject({ pid: resident.pid, state: "idle" });
+  expect(await space.metrics("manager")).toContain('total{space="main",command="relay",result="permission-denied"}');
+});
+
+test("W131.19 a retirement-only manager ends its own agents, but only once their manager has stopped", async () => {
+  const second = space.startManager("second");
+  await second.ready;
+  await expect.poll(async () => (await space.agents.managers()).managers, POLL).toHaveLength(2);
+  const agent = await space.agents.spawn({ persona: "helper" });
+  const retire = async (): Promise<string> => {
+    const daemon = space.startManager("second", { COTAL_MANAGER_RETIRE: "true" });
+    await daemon.ready.catch(() => undefined);
+    await expect.poll(daemon.isRunning, POLL).toBe(false);
+    return daemon.log();
+  };
+  expect(await retire()).toContain("another manager is using");
+  expect(await space.agents.get(agent)).toMatchObject({ state: "idle", pid: agent.pid });
+  await second.kill();
+  const log = await retire();
+  expect(log).toContain('"agent":"helper","outcome":"retired"');
+  expect(log).toContain('"agent":"resident","outcome":"skipped-not-owned"');
+  expect(log).toContain('"exitCode":0');
+  expect(await space.agents.list()).toEqual({ agents: [], unreachable: [] });
+});
+
+test("the operator sees how many managers are registered, and which are offline", async () => {
+  expect(await space.plane.run("doctor")).toMatchObject({
+    code: 0,
+    err: matching(/note remote managers: faulty .* is offline/),
+  });
+  await expect.poll(() => space.metrics("auth"), POLL).toContain('family="manager-service",state="active"} 2');
+  const metrics = await space.metrics("auth");
+  expect(metrics).toContain('instance_authorities{space="main",family="manager-service",state="revoking"} 0');
+  expect(metrics).toContain('requests_total{space="main",command="manager-register",result="ok"}');
+});
+
+test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing it ends both", async ({ expect }) => {
+  const { secret: bootstrapSecret, secretDigest: bootstrapDigest } = newAgentSecret();
+  const environment = { owner: space.session.me.principal.owner, environmentId: "box" };
+  const terms = { expires: Math.floor(Date.now() / 1000) + 3600, agent: { actor: "boxed", ...NO_PERMISSIONS } };
+  await withClient(target(), operatorCredentials(target()), ({ call }) =>
+    call("auth", "environment-admit", { ...environment, ...terms, bootstrapDigest }),
+  );
+  const [file, hosting] = [join(space.root, "bootstrap.json"), hostingIn("box")];
+  const consume = () => consumeBootstrapFile(file, hosting.data);
+  const content = {
+    space: "main",
+    server: space.plane.server,
+    exchange: hosting.exchange,
+    ...environment,
+    bootstrapSecret,
+  };
+  expect(consume).toThrow(file);
+  writeFileSync(file, JSON.stringify({ v: 2, ...content }));
+  expect(consume).toThrow("version 1");
+  writeFileSync(file, JSON.stringify({ v: 1, ...content }));
+  const guest = consume();
+  expect([existsSync(file), consume()]).toEqual([false, guest]);
+
+  const { running } = await startRemote({ register: registerAsEnvironment(guest), hosting });
+  await expect(space.agents.spawn({ persona: "coder" })).rejects.toThrow("runs no agents");
+  await expect(space.agents.spawn({ persona: "coder", on: "box", name: "other" })).rejects.toMatchObject(DENIED);
+  const agent = await space.agents.spawn({ persona: "coder", on: "box" });
+  await expect(attach(space.session, agent)).rejects.toMatchObject({ code: "unimplemented" });
+  await expect(space.agents.control(agent, "restart")).rejects.toMatchObject({ code: "failed-precondition" });
+  expect(await space.plane.json("manager", "remove", "box")).toMatchObject([{ agents: ["boxed"] }]);
+  await expect(running).rejects.toThrow("removed from the space");
+  await expect(space.agents.get("boxed")).rejects.toMatchObject(NOT_FOUND);
+});
+
+test.concurrent("W131M.11 a platform's manager registers through the operator, and runs nothing", async ({
+  expect,
+}) => {
+  const { instanceId, running } = await startRemote({ register: await registerAsPlatform(target()) });
+  const listed = (await space.plane.json("manager", "list")).find(({ name }) => name === "platform");
+  expect(listed).toMatchObject({ instanceId, family: "platform-control", status: { execution: "none" } });
+  await space.plane.json("manager", "remove", instanceId);
+  await expect(running).rejects.toThrow("removed from the space");
+});
+
+test.concurrent("revoking the user disconnects the manager and its agents", () =>
+  expectRevocationDisconnects(space, laptop));

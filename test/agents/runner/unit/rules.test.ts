@@ -1,0 +1,92 @@
+import { appendFileSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { explainError, isOwnTool } from "../../../../services/manager/runner/drivers/vendors.ts";
+import { AgentFile, socketPath } from "../../../../services/manager/runner/files.ts";
+import {
+  MAX_FILE_BYTES,
+  openTranscript,
+  outputRecorder,
+  readTranscript,
+} from "../../../../services/manager/runner/transcript.ts";
+import { senderFilter } from "../../../../services/manager/runner/turns/accept.ts";
+import { countTurn, reachedLimit } from "../../../../services/manager/runner/turns/limits.ts";
+
+const [own, other] = [`u_${"a".repeat(26)}`, `u_${"b".repeat(26)}`];
+
+function scratch(): string {
+  const dir = mkdtempSync(join(tmpdir(), "cotal-transcript-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+test.each([
+  [undefined, [true, true, false, false]],
+  [[], [false, false, false, false]],
+  [["cli"], [true, false, false, false]],
+  [
+    ["code-review", `${other}.cli`],
+    [false, true, true, false],
+  ],
+  [[other], [false, false, true, true]],
+  [["*"], [true, true, true, true]],
+])("acceptFrom %j selects its senders", (acceptFrom, expected) => {
+  expect(
+    [`${own}.cli`, `${own}.code_review`, `${other}.cli`, `${other}.bot`].map(senderFilter(own, acceptFrom)),
+  ).toEqual(expected);
+});
+
+test("the turn limit ends when the oldest turn is an hour old", () => {
+  const counters = { turns: [], tokens: [] };
+  for (const now of [0, 600_000]) countTurn(counters, 0, now);
+  expect(reachedLimit({ maxTurnsPerHour: 2 }, counters, 700_000)).toMatchObject({ until: 3_600_000 });
+  expect(reachedLimit({ maxTurnsPerHour: 2 }, counters, 3_600_000)).toBeUndefined();
+});
+
+test.each([
+  [{ code: 429, message: "Try again later." }, "rate_limit"],
+  [{ code: 400, message: "API key not valid." }, "auth"],
+  [{ code: -32603, message: "Internal error", data: { details: "503 upstream" } }, "overloaded"],
+  [{ code: -32603, message: "Internal error", data: { details: "Connection error." } }, "server"],
+  [{ code: 400, message: "The prompt is 500 tokens too long" }, undefined],
+  [{ code: -32603, message: "Internal error" }, undefined],
+])("the error %j is the outage %s", (error, outage) => {
+  expect(explainError(error).outage).toBe(outage);
+});
+
+test.each([
+  [{ _meta: { "gemini-cli": { mcp: { server_name: "cotal", tool_name: "cotal_dm" } } } }, true],
+  [{ _meta: { "gemini-cli": { mcp: { server_name: "other", tool_name: "cotal_dm" } } } }, false],
+  [{ _meta: { toolName: "mcp__cotal__x__cotal_dm" } }, false],
+  [{ title: "mcp__cotal__cotal_dm", rawInput: { toolName: "mcp__cotal__cotal_dm" } }, false],
+])("whether %j is our tool is %s", (call, expected) => {
+  expect(isOwnTool(call, ["cotal_dm"])).toBe(expected);
+});
+
+test("the transcript stays bounded and continues after a torn write", () => {
+  const dir = scratch();
+  const first = openTranscript(dir, []);
+  for (let count = 0; count < 500; count += 1) first.add("text", "ab ".repeat(2500));
+  first.flush();
+  appendFileSync(join(dir, AgentFile.Transcript), '\n{"seq":501,');
+  const second = openTranscript(dir, []);
+  second.add("text", "after");
+  second.flush();
+  expect(readTranscript(dir, { after: 499, limit: 10 })).toMatchObject([{ seq: 500 }, { seq: 501, text: "after" }]);
+  expect(readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0)).toBeLessThan(
+    2.1 * MAX_FILE_BYTES,
+  );
+});
+
+test("output loses control characters, and a secret that is split across chunks", () => {
+  const dir = scratch();
+  const transcript = openTranscript(dir, ["very-private"]);
+  ["\x1b[31mkey very-", "private\x07\r\n"].forEach(outputRecorder(transcript));
+  transcript.flush();
+  expect(readTranscript(dir, { limit: 10 })).toMatchObject([{ text: "key [redacted]" }]);
+});
+
+test("a socket's path fits the system's limit in a deep directory", () => {
+  expect(socketPath("/deep".repeat(50), "control").length).toBeLessThan(104);
+});

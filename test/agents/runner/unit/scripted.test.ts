@@ -1,0 +1,29 @@
+/** The scripted agent as a process, driven over its standard input and output. */
+import { execa } from "execa";
+import { expect, onTestFinished, test } from "vitest";
+import { runnerProgram } from "../../../../services/manager/runner/files.ts";
+import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
+import { matching } from "../../../support/cli.ts";
+
+function startAgent() {
+  const child = execa(process.execPath, [runnerProgram("scripted/main")], { reject: false, buffer: { stdout: false } });
+  onTestFinished(() => void child.kill());
+  return child;
+}
+
+test("Unicode line separators in a prompt do not split the request", async () => {
+  const child = startAgent();
+  const updates: unknown[] = [];
+  const peer = openPeer(child.stdout, child.stdin, { "session/update": (update) => updates.push(update) });
+  const text = "one\u2028two\u2029three";
+  const prompt = [{ text: `A workflow gives you a turn:\n${JSON.stringify({ kind: "turn", text })}` }];
+
+  expect(await peer.request("session/prompt", { prompt })).toEqual({ stopReason: "end_turn" });
+  expect(updates).toMatchObject([{ update: { content: { text: matching(new RegExp(text)) } } }]);
+});
+
+test("the agent exits with an error on a line that is not JSON", async () => {
+  const child = startAgent();
+  child.stdin.write("{broken\n");
+  expect(await child).toMatchObject({ exitCode: 1, stderr: matching(/SyntaxError/) });
+});

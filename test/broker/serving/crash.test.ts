@@ -1,7 +1,0 @@
-/** `test/long/serving-kills.test.ts` runs the same cases with every party in its own process. */
-import { describe } from "vitest";
-import { testCrashes } from "../../support/serving/crashes.ts";
-
-describe("S.18 after a crash, an operation has one outcome and its slot is free", () => {
-  testCrashes("simulated");
-});

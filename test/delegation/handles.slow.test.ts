@@ -1,0 +1,303 @@
+/** Capability handles and trust anchors in a running space. */
+import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { execa } from "execa";
+import fc from "fast-check";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { signedIn } from "../../cli/signed-in.ts";
+import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { type Session, connect } from "../../shared/sdk/index.ts";
+import { delegatedLogin } from "../../shared/delegation/client/broker-address.ts";
+import {
+  type LendOptions,
+  anchorsOf,
+  handlesOf,
+  inspectHandle,
+  keyFromSeed,
+  refusalReason,
+  signArtifact,
+} from "../../shared/delegation/client/index.ts";
+import { watchEvents } from "../../shared/endpoints/client/watch.ts";
+import { type Host, defineCluster, handlersOf, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import { RedeemAnswer } from "../../shared/delegation/contract/commands.ts";
+import { parseChain } from "../../shared/delegation/contract/handles.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { type TestPlane, startPlane } from "../support/cli.ts";
+import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "./support/handle-grants.ts";
+import { collect } from "../support/managed-space.ts";
+import { createProber } from "../support/probe.ts";
+import { sourceFile } from "../support/programs.ts";
+
+const DENIED = { code: "permission-denied" };
+const plain = { class: "ephemeral", effect: "read", input: z.unknown(), output: z.string() } as const;
+const cluster = defineCluster({
+  urn: `${ECHO}.v1`,
+  revision: 1,
+  commands: [
+    { ...plain, name: "say" },
+    { ...plain, name: "shout" },
+    { ...plain, name: "audit", capability: "audit" },
+    { ...plain, name: "stop", modes: ["self", "owner", "handle"] },
+    {
+      ...plain,
+      name: "build",
+      class: "journal",
+      effect: "write",
+      action: {},
+      admissionCeiling: { maxBytes: 9000, maxDepth: 8, maxItems: 99 },
+    },
+  ],
+});
+
+let plane: TestPlane;
+let host: Host;
+let alice: Session, bob: Session, carol: Session;
+const sessions: Session[] = [];
+
+const optionsOf = (actor: string) => ({
+  servers: [plane.server],
+  credentials: signedIn({ actor, state: plane.state }),
+});
+const answer = async (_args: unknown, { from }: { from: string }): Promise<string> => from;
+
+async function open(actor: string, capability?: string): Promise<Session> {
+  if (capability !== undefined) await plane.json("actor", "grant", actor, "--capability", capability);
+  const session = await connect(optionsOf(actor));
+  sessions.push(session);
+  return session;
+}
+
+beforeAll(async () => {
+  plane = await startPlane();
+  [bob, carol] = await Promise.all([open("bob"), open("carol")]);
+  await plane.json("endpoint", "assign", ECHO, "--owner", bob.me.principal.owner);
+  await plane.json("actor", "grant", "echo", "--capability", "serve");
+  const handlers = handlersOf(cluster, { say: answer, shout: answer, audit: answer, stop: answer, build: answer });
+  host = await hostEndpoint(optionsOf("echo"), {
+    endpoint: ECHO,
+    clusters: [cluster],
+    handlers,
+    checkTarget: async () => undefined,
+  });
+  alice = await open("alice", ECHO);
+}, 120_000);
+afterAll(async () => {
+  await Promise.all([host.drain(), ...sessions.map((session) => session.close())]);
+  await plane.stop();
+});
+
+const lend = (
+  to: Session,
+  grant: Omit<LendOptions["grants"][number], "endpoint"> = { commands: ["say"] },
+  from = alice,
+): Promise<string> => handlesOf(from).issue({ to: to.me.id, grants: [{ endpoint: ECHO, ...grant }] });
+
+/** Returns a function that opens a connection which never reconnects. */
+async function redeem(holder: Session, handle: string): Promise<() => Promise<Connection>> {
+  const key = newKey("user");
+  const { sentinel } = RedeemAnswer.parse(
+    (await holder.call("auth", "handle-redeem", { handle, userKey: key.publicKey })).data,
+  );
+  return async () => {
+    const connection = await openConnection({
+      servers: [plane.server],
+      reconnect: { kind: "single", attempts: 2 },
+      ...delegatedLogin(holder.me.uid, key, sentinel),
+    });
+    onTestFinished(connection.close);
+    return connection;
+  };
+}
+
+const isConnected = ({ nc, closed }: Connection): Promise<boolean> =>
+  Promise.race([
+    nc.flush().then(
+      () => true,
+      () => false,
+    ),
+    closed.then(() => false),
+  ]);
+
+test("W136H.03 a holder calls, submits and watches what was lent, and nothing else", async () => {
+  const target = { mode: "handle", ...carol.me.principal, lifecycleUid: carol.me.uid } as const;
+  const stop = {
+    name: "stop",
+    targetOwner: target.owner,
+    targetActor: target.actor,
+    targetLifecycleUid: target.lifecycleUid,
+  };
+  const watch = (event: string) => collect(watchEvents(bob, ECHO, { event, follow: false }));
+  const handle = await lend(bob, { commands: ["say", "build", stop], reads: ["event.built"] });
+  await expect(watch("built")).rejects.toMatchObject(DENIED);
+  const lent = await handlesOf(bob).redeem(handle);
+  expect((await lent.call(ECHO, "say", {})).data).toBe(bob.me.id);
+  expect((await lent.call(ECHO, "stop", {}, { target })).data).toBe(bob.me.id);
+  expect(await (await lent.submit(ECHO, "build", {})).result()).toBe(bob.me.id);
+  expect(await watch("built")).toEqual([]);
+  await expect(watch("failed")).rejects.toMatchObject(DENIED);
+  await expect(lent.call(ECHO, "shout", {})).rejects.toMatchObject(DENIED);
+  await expect(lent.call(ECHO, "stop", {}, { target: { ...target, mode: "owner" } })).rejects.toMatchObject(DENIED);
+  await expect(lend(bob, { commands: ["audit"] })).rejects.toThrow(`the issuer lacks the capability ${ECHO}:audit`);
+  const pinned = await handlesOf(bob).redeem(await lend(bob, { commands: ["say"], instanceId: host.instanceId }));
+  expect((await pinned.call(ECHO, "say", {})).instanceId).toBe(host.instanceId);
+
+  await handlesOf(alice).revoke(handle);
+  await expect(watch("built")).rejects.toMatchObject(DENIED);
+  expect(await lent.closed).toMatchObject({ code: "unauthenticated" });
+});
+
+test("W136H.05 the broker never allows an attenuated handle more than its parent", async () => {
+  const { owner } = alice.me.principal;
+  const routes = [
+    "one.com_example_echo",
+    "all.com_example_echo",
+    ...INSTANCES.map((id) => `inst.com_example_echo.${id}`),
+  ];
+  const calls = routes.flatMap((route) =>
+    ["say", "shout", "audit", "stop.self", `stop.owner.${owner}`, `stop.owner.${OTHER_OWNER}`].map((call) => ({
+      route,
+      call,
+    })),
+  );
+  const allowed = async (holder: Session, handle: string) => {
+    const probes = calls.map((each) => ({
+      ...each,
+      op: "pub" as const,
+      subject: `cotal.main.ep.${each.route}.${each.call}.${holder.me.id}.${holder.me.uid}.${"n".repeat(22)}`,
+    }));
+    const refused = await createProber((await (await redeem(holder, handle))()).nc).refused(probes);
+    return probes.filter(({ subject }) => !refused.some((probe) => probe.subject === subject));
+  };
+  const commands = [{ name: "say" }, { name: "stop", targetOwner: owner }];
+  const parent = await lend(bob, { commands, reads: ["record.note"] });
+  const ceiling = (await allowed(bob, parent)).map(({ call }) => call);
+  expect(ceiling).toEqual(["say", `stop.owner.${owner}`]);
+  const outcomes = new Set<unknown>();
+  for (const grants of fc.sample(grantLists([...commands, ...commands, { name: "shout" }, { name: "stop" }]), {
+    numRuns: 40,
+    seed: 24,
+  })) {
+    const child = await handlesOf(bob)
+      .attenuate(parent, { to: "carol", grants })
+      .catch((thrown: unknown) => void outcomes.add(refusalReason(thrown)));
+    if (child === undefined) continue;
+    const passed = await allowed(carol, child);
+    outcomes.add(passed.length > 0 ? "usable" : "useless");
+    expect(passed.filter(({ route, call }) => route.startsWith("all") || !ceiling.includes(call))).toEqual([]);
+  }
+  expect(outcomes).toEqual(new Set(["widened", "usable"]));
+});
+
+test("W131L.02 W131L.03 revoking disconnects all descendants before it returns, even while one is being redeemed", async () => {
+  const root = await lend(bob);
+  const child = await handlesOf(bob).attenuate(root, { to: "carol" });
+  const grandchild = await handlesOf(carol).attenuate(child, { to: "bob" });
+  const unrelated = await (await redeem(bob, await lend(bob)))();
+  const logins = [await redeem(bob, root), await redeem(carol, child), await redeem(bob, grandchild)];
+  const connections = await Promise.all(logins.map((login) => login()));
+  await expect(handlesOf(carol).revoke(root)).rejects.toMatchObject(DENIED);
+  const redeemUntilRefused = async (): Promise<never> => {
+    for (;;) connections.push(await (await redeem(bob, grandchild))());
+  };
+  const racing = Promise.allSettled([redeemUntilRefused(), redeemUntilRefused(), redeemUntilRefused()]);
+  await handlesOf(alice).revoke(root);
+  expect(await Promise.all(connections.map(isConnected))).not.toContain(true);
+  await racing;
+  expect(await Promise.all(connections.map(isConnected))).not.toContain(true);
+  expect(await isConnected(unrelated)).toBe(true);
+  await Promise.all(logins.map((login) => expect(login()).rejects.toMatchObject({ code: "unauthenticated" })));
+  expect(await redeem(bob, grandchild).catch(refusalReason)).toBe("revoked");
+});
+
+test.for([
+  ["grant", "widened"],
+  ["revoke", "expired"],
+] as const)("cotal actor %s takes back what the actor can no longer lend", async ([verb, reason]) => {
+  const handle = await lend(bob, undefined, await open(`lender_${verb}`, ECHO));
+  const connection = await (await redeem(bob, handle))();
+  await plane.json("actor", verb, `lender_${verb}`);
+  await connection.closed;
+  expect(await redeem(bob, handle).catch(refusalReason)).toBe(reason);
+});
+
+test("W136H.02 W133.11 a handle in the auth field narrows a request and never widens it", async () => {
+  const auth = await lend(alice);
+  expect((await alice.endpoints.call(ECHO, "say", {}, { auth })).data).toBe(alice.me.id);
+  expect(await alice.endpoints.call(ECHO, "shout", {}, { auth }).catch(refusalReason)).toBe("not-lent");
+  await expect(alice.submit(ECHO, "build", {}, { auth })).rejects.toMatchObject(DENIED);
+  const lent = await handlesOf(bob).redeem(await lend(bob));
+  await expect(lent.call(ECHO, "shout", {}, { auth: await lend(bob, { commands: ["shout"] }) })).rejects.toMatchObject(
+    DENIED,
+  );
+});
+
+test("cotal handle issues, attenuates, redeems, calls, lists and revokes", async () => {
+  const file = join(plane.state, "bob.handle");
+  const issued = await plane.run(
+    "handle",
+    "issue",
+    ECHO,
+    "--command",
+    "say,build",
+    "--to",
+    "bob",
+    "--ttl",
+    "15m",
+    "--as",
+    "alice",
+  );
+  writeFileSync(file, `\uFEFF${issued.out}`, "utf16le");
+  const { id } = inspectHandle(issued.out);
+  expect((await plane.run("handle", "redeem", file, "--as", "bob")).out).toContain(`${ECHO} build`);
+  const attenuate = (command: string) =>
+    plane.run("handle", "attenuate", file, "--command", command, "--to", "carol", "--as", "bob");
+  expect((await attenuate("shout")).err).toContain("does not allow shout");
+  const call = ["handle", "call", ECHO, "build", "--handle", (await attenuate("build")).out, "--as", "carol"];
+  expect(await plane.json(...call)).toEqual([{ kind: "answer", data: carol.me.id }]);
+  expect((await plane.run("handle", "list", "--as", "alice")).out).toContain(id);
+  await plane.json("handle", "revoke", id, "--operator");
+  expect((await plane.run(...call)).err).toContain(`${id} is revoked`);
+});
+
+test("PG.02 a key signs from when the operator adds its anchor until the operator revokes it", async () => {
+  const file = join(plane.state, "alice.key");
+  const add = [
+    "anchor",
+    "add",
+    "--key",
+    file,
+    "--role",
+    "handles",
+    "--scope",
+    "com.example.*",
+    "--owner",
+    alice.me.id,
+    "--uid",
+    alice.me.uid,
+  ];
+  const added = await plane.json(...add);
+  const keyId = String(added[0]?.["keyId"]);
+  expect(await plane.json(...add)).toEqual(added);
+  expect(await plane.json("anchor", "list", keyId)).toEqual(added);
+  expect(statSync(file).mode & 0o777).toBe(0o600);
+  const [template] = parseChain(await lend(bob));
+  const handle = JSON.stringify([
+    signArtifact({ ...template, issuer: { keyId } }, keyFromSeed(readFileSync(file, "utf8"))),
+  ]);
+  const login = await redeem(bob, handle);
+  expect(await isConnected(await login())).toBe(true);
+  await expect(anchorsOf(bob).revoke(keyId)).rejects.toMatchObject(DENIED);
+
+  await plane.json("anchor", "revoke", keyId);
+  expect((await anchorsOf(bob).get(keyId))?.revokedAt).toBeGreaterThan(0);
+  expect(await redeem(bob, handle).catch(refusalReason)).toBe("revoked");
+  await expect(login()).rejects.toMatchObject({ code: "unauthenticated" });
+  expect((await plane.run(...add)).err).toContain("is revoked");
+});
+
+test("the example lends a command and takes it back", async () => {
+  const { stdout } = await execa(process.execPath, [sourceFile("examples/lend-handle"), plane.server], {
+    env: { COTAL_STATE: plane.state },
+  });
+  expect(stdout).toBe(`${bob.me.id}\nRedeeming it again: revoked`);
+});

@@ -1,0 +1,63 @@
+/** In a space with sign-in, endpoint instances connect through the auth callout, which can shut them out at once. */
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import {
+  type SignedInHosts,
+  expectFastRevocation,
+  expectFastTakeover,
+  manyCommands,
+  signedInHosts,
+} from "../support/signed-in-hosts.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
+
+vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
+
+let space: TestSpace;
+let auth: AuthService;
+let hosts: SignedInHosts;
+
+beforeAll(async () => {
+  space = await startSpace({ auth: "user" });
+  auth = await startAuthService(space);
+  await space.delivery?.ready();
+  const callAuth = (command: string, args: unknown) =>
+    space.call(command, args, { endpoint: "auth", deadlineMs: 45_000 });
+  hosts = await signedInHosts({ auth, url: space.url, callAuth, callProvisioner: space.call });
+});
+afterAll(async () => {
+  await auth.stop();
+  await space.stop();
+});
+
+test("W131.07 a takeover shuts out the predecessor without waiting for its credential to expire", async ({
+  annotate,
+}) => {
+  await annotate(`${Math.round(await expectFastTakeover(hosts))} ms`);
+});
+
+test("W131.07 retiring an actor shuts out the instances that it hosts", async ({ annotate }) => {
+  await annotate(`${Math.round(await expectFastRevocation(hosts))} ms`);
+});
+
+test("removing the capability serve shuts out the actor's instances", async () => {
+  const { expectShutOut } = await hosts.eagerHost("narrowed");
+  await hosts.callAuth("actor-narrow", { owner: hosts.owner, actor: "narrowed", capabilities: [] });
+  await expectShutOut();
+});
+
+test("an instance's JWT does not work without its key", async () => {
+  const { logIn } = await hosts.eagerHost("keyed");
+  await expect(logIn(newKey("user").sign)).rejects.toThrow(/authorization violation/i);
+  await (await logIn()).close();
+});
+
+test.each([70, 100])("an endpoint serves %i commands", async (count) => {
+  const hosted = manyCommands(count);
+  await space.call("endpoint-assign", { endpoint: hosted.endpoint, owner: hosts.owner });
+  await hosts.host("many", hosted);
+  const caller = await hosts.session(`caller${count}`, hosted.endpoint);
+  for (const by of ["command-0", `command-${count - 1}`]) {
+    expect((await caller.endpoints.call(hosted.endpoint, by, undefined)).data).toEqual({ by });
+  }
+});

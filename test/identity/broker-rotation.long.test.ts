@@ -1,0 +1,78 @@
+/** Rotating the broker's keys: in a local space, on a cluster under traffic, and with a kill at every write. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { ensureBrokerTrust } from "../../services/trust/broker-trust.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { NO_KEY, acceptedKeys, killBeforeWrite, restartBroker } from "./support/broker-rotation.ts";
+import { startPlane, textsOf } from "../support/cli.ts";
+import { startClusterWorld } from "../support/cluster-world.ts";
+import { runTrust } from "../support/programs.ts";
+import { startSpace } from "../support/space.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/traffic.ts";
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 60_000 });
+
+test("A.07 two local spaces keep their data, sign-in and revocation", async () => {
+  const plane = await startPlane();
+  onTestFinished(plane.stop);
+  await plane.json("space", "add", "lab");
+  await plane.json("send", "#general", "before", "--as", "alice");
+  const old = await ensureBrokerTrust(plane.state);
+  for (const step of ["rotate", "finish"]) {
+    await plane.json("keys", step, "--broker");
+    expect((await plane.run("doctor")).out).toContain("a rotation of the broker's keys is unfinished");
+    await plane.json("down");
+    await plane.json("up", "--detach");
+  }
+  expect(await acceptedKeys(plane.state, plane.server, old)).toEqual(NO_KEY);
+  expect(textsOf(await plane.json("history", "#general"))).toEqual(["before"]);
+  await plane.json("actor", "revoke", "alice");
+  await plane.json("send", "#general", "after", "--space", "lab");
+});
+
+test("A.07 a cluster loses nothing during the rolling restarts", async () => {
+  const { cluster, servers, session, stop } = await startClusterWorld();
+  onTestFinished(stop);
+  const server = ["--server", servers[0] ?? ""];
+  const sender = await session("sender");
+  const traffic = await startTraffic([sender], await session("member"), 100);
+  const old = await ensureBrokerTrust(cluster.state);
+  for (const step of ["rotate-broker", "finish-broker"]) {
+    await cluster.trust(step, ...server);
+    await cluster.rollingRestart(() => traffic.waitForAcks(20));
+  }
+  expect(compare(await traffic.settle(() => readBackIds(sender)))).toMatchObject(NOTHING_LOST);
+  for (const url of servers) expect(await acceptedKeys(cluster.state, url, old)).toEqual(NO_KEY);
+
+  // The new keys can revoke, but not confirm it while a server is silent.
+  const revoke = () => cluster.trust("revoke", "--space", "main", "--users", newKey("user").publicKey, ...server);
+  await revoke();
+  cluster.brokers[2]?.freeze();
+  await expect(revoke()).rejects.toThrow("cannot confirm that the revoked users are disconnected");
+  cluster.brokers[2]?.thaw();
+});
+
+test("A.07 after a kill at any write, the broker restarts and the rotation completes", async () => {
+  const space = await startSpace({ delivery: false });
+  onTestFinished(space.stop);
+  const { state, url } = space;
+  const agent = await space.mint({ actor: "agent" });
+  const restartAndConnect = async (): Promise<void> => {
+    await restartBroker(space);
+    await (await space.connect(agent)).close();
+  };
+  let kills = 0;
+  for (let write = 1, killsBefore = -1; kills > killsBefore; write += 1) {
+    killsBefore = kills;
+    const old = await ensureBrokerTrust(state);
+    for (const step of ["rotate-broker", "finish-broker"]) {
+      if (await killBeforeWrite(space, step, write)) {
+        kills += 1;
+        await restartAndConnect();
+        await runTrust(state, step, ["--server", url]);
+      }
+      await restartAndConnect();
+    }
+    expect(await acceptedKeys(state, url, old)).toEqual(NO_KEY);
+  }
+  expect(kills).toBe(12);
+});

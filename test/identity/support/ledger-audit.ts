@@ -1,0 +1,59 @@
+/** Checks that every auth bucket row is in the right family, is valid and matches its key (§13.1). */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { expect } from "vitest";
+import type { z } from "zod";
+import { rowPage } from "../../../shared/core/broker/storage/reads.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { ActorRow, EvidenceRow, PlaneRow } from "../../../shared/identity/rows/actors.ts";
+import { ChatHolderRow, ChatOwnerRow, ChatSessionRow } from "../../../shared/identity/rows/chat-sessions.ts";
+import {
+  EndpointCredentialRow,
+  EndpointGateRow,
+  ServiceNameRow,
+  ServingStage,
+} from "../../../shared/identity/rows/endpoints.ts";
+import { ActivationStage, CredentialRow, GateRow, TakeoverStage } from "../../../shared/identity/rows/ledger.ts";
+
+const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
+  gate: [GateRow],
+  cred: [CredentialRow],
+  epgate: [EndpointGateRow],
+  epcred: [EndpointCredentialRow],
+  servicename: [ServiceNameRow],
+  // Staged work belongs here, outside every prefix that a barrier scans.
+  stage: [ActivationStage, TakeoverStage, ServingStage],
+  actor: [ActorRow],
+  natkey: [EvidenceRow],
+  plane: [PlaneRow],
+  chatholder: [ChatHolderRow],
+  chatowner: [ChatOwnerRow],
+  chatsession: [ChatSessionRow],
+};
+
+/** Marks a one-time upgrade as done. It belongs to no operation. */
+const UPGRADE_MARKER = "stage.upgrade-developer-capabilities.activation";
+
+/** Checks rows from this sequence on and returns the sequence to resume from. */
+export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<number> {
+  let next = from;
+  for (let cursor: number | undefined = from; cursor !== undefined;) {
+    const page = await rowPage(nc, spaceNames("main").bucket.auth, { cursor, limit: 200, via: "leader" });
+    for (const { key, seq, kind, data } of page.rows) {
+      next = seq + 1;
+      const [family = "", first, second] = key.split(".");
+      // Permanent rows must have no delete marker.
+      expect(`${kind} ${key}`).toBe(`value ${key}`);
+      const value: unknown = JSON.parse(new TextDecoder().decode(data));
+      if (key === UPGRADE_MARKER) {
+        expect(value).toEqual({ v: 1, at: expect.any(Number) as number });
+        continue;
+      }
+      const isValid = (FAMILIES[family] ?? []).some((schema) => schema.safeParse(value).success);
+      expect([key, isValid]).toEqual([key, true]);
+      if (family === "cred") expect(value).toMatchObject({ lifecycleUid: first, credentialId: second });
+      if (family === "stage") expect(value).toMatchObject({ opId: first });
+    }
+    ({ cursor } = page);
+  }
+  return next;
+}

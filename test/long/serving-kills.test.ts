@@ -1,7 +1,0 @@
-/** Kills each party of a Serving operation with SIGKILL, before and after each durable write. */
-import { describe } from "vitest";
-import { testCrashes } from "../support/serving/crashes.ts";
-
-describe("S.18 after a kill, an operation has one outcome and its slot is free", () => {
-  testCrashes("processes");
-});

@@ -1,0 +1,31 @@
+/** The traffic monitor identifies signed-in members on a cluster. The delivery service uses only the first server. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { until } from "../../support/until.ts";
+import { type UserCluster, startUserCluster } from "../../support/user-cluster.ts";
+
+let world: UserCluster;
+beforeAll(async () => {
+  world = await startUserCluster();
+}, 240_000);
+afterAll(() => world?.stop(), 60_000);
+
+test.each([
+  { actor: "endless_pull", server: 2, subject: () => "$JS.API.CONSUMER.MSG.NEXT.TASK_main.svc_builder", reply: "x" },
+  { actor: "wildcard_reply", server: 0, subject: (id: string) => `cotal.main.chat.${id}.general`, reply: "*.pub.*" },
+])(
+  "$actor is disconnected, and its owner's other actor is not",
+  { timeout: 120_000 },
+  async ({ actor, server, subject, reply }) => {
+    const login = await world.auth.signIn("honest");
+    const honest = await world.connectAt(server, login);
+    const { owner } = login;
+    await world.callAuth("actor-grant", { owner, actor, role: "builder", allowPublish: [">"] });
+    const nc = await world.connectAt(server, await world.auth.signIn(actor));
+    await until("it is disconnected", () => {
+      if (!nc.isClosed()) nc.publish(subject(`${owner}.${actor}`), "{}", { reply });
+      return nc.isClosed();
+    });
+    await honest.flush();
+    expect(honest.isClosed()).toBe(false);
+  },
+);

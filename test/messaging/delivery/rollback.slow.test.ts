@@ -1,0 +1,195 @@
+/** Stored positions that refer to messages lost in a power cut. */
+import { expect, onTestFinished, test } from "vitest";
+import { followDurable } from "../../../services/delivery/feed/durable.ts";
+import { lastRollback } from "../../../shared/core/broker/storage/rollback.ts";
+import { SimulatedCrash } from "../../../shared/core/broker/storage/write.ts";
+import type { InboxItem } from "../../../shared/messaging/client/inbox/item.ts";
+import { CheckAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import type { Lifecycle } from "../../../shared/messaging/rows.ts";
+import { startDeliveryWorld } from "../../support/delivery-world.ts";
+import { joining, leaving, startFanoutRig } from "../../support/fanout-rig.ts";
+import { preparePowerCut } from "../support/power-cut.ts";
+import { take, texts } from "../../support/sessions.ts";
+import { copiesOf } from "../../support/stored-copies.ts";
+import { until } from "../../support/until.ts";
+
+const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, n) => first + n);
+
+/** Fetches the metrics of the daemon that wrote `log`. */
+async function metricsOf(log: string): Promise<string> {
+  const port = /"port":(\d+).*Health server listening/.exec(log)?.[1];
+  return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+}
+
+async function startRig() {
+  const rig = await startFanoutRig();
+  onTestFinished(rig.stop);
+  const prepare = (...streams: string[]) => {
+    const cut = preparePowerCut(rig.broker, rig.broker.folder, streams);
+    return async (): Promise<void> => {
+      const statuses = rig.nc.status();
+      await cut();
+      for await (const { type } of statuses) if (type === "reconnect") return;
+    };
+  };
+  const sources = async (member: Lifecycle) => (await copiesOf(rig.nc, member)).map(({ source }) => source);
+  return { ...rig, prepare, sources };
+}
+
+/** CHAT loses posts 3 to 6. One member joined and one left at 6. Then `count` posts arrive while no writer runs. */
+async function afterRollback(count: number) {
+  const rig = await startRig();
+  const [steady, joiner, leaver] = [await rig.member("steady"), await rig.member("joiner"), await rig.member("leaver")];
+  const first = rig.run();
+  for (const member of [steady, leaver]) await first.ask(joining(member, "general", 0));
+  await rig.backlog("general", 2);
+  const cut = rig.prepare("CHAT_main");
+  await rig.passed(await rig.backlog("general", 4));
+  await first.ask(joining(joiner, "general", 6));
+  await first.ask(leaving(leaver, "general"));
+  await first.stop();
+  await cut();
+  const last = await rig.backlog("general", count);
+
+  const expectRecovery = async (groups = 1): Promise<void> => {
+    for (const group of range(0, groups - 1)) {
+      const writer = rig.run({ group, groups });
+      await until("claimed", () => writer.events.some(({ type }) => type === "claimed"));
+      await rig.passed(last, group);
+      await writer.stop();
+    }
+    expect(await rig.sources(steady)).toEqual([...range(1, 6), ...range(3, last)]);
+    expect(await rig.sources(joiner)).toEqual(range(3, last));
+    expect(await rig.sources(leaver)).toEqual(range(1, 6));
+    expect(await lastRollback(rig.nc, "main")).toMatchObject({ stream: "CHAT_main", from: 6, to: 2 });
+  };
+  return { rig, expectRecovery };
+}
+
+test.each([1, 4, 10])("%i posts sent after four were lost are copied once, to current members only", async (count) => {
+  await (await afterRollback(count)).expectRecovery();
+});
+
+test.each(range(1, 6))("the repair survives a crash after write %i", async (at) => {
+  const { rig, expectRecovery } = await afterRollback(10);
+  await expect(rig.run({ crashAt: { at, when: "after" } }).ended).rejects.toThrow(SimulatedCrash);
+  await expectRecovery();
+});
+
+test("changing the group count does not hide a rollback", async () => {
+  const { rig, expectRecovery } = await afterRollback(10);
+  expect(await rig.regrouped(2)).toBe(2);
+  await expectRecovery(2);
+});
+
+test("a restart that loses nothing reports nothing and repeats no copy", async () => {
+  const rig = await startRig();
+  const member = await rig.member("member");
+  for (const last of [3, 6]) {
+    const writer = rig.run();
+    await writer.ask(joining(member, "general", 0));
+    await rig.passed(await rig.backlog("general", 3));
+    await writer.stop();
+    expect(await rig.sources(member)).toEqual(range(1, last));
+    await rig.prepare()();
+  }
+  expect(await lastRollback(rig.nc, "main")).toBeUndefined();
+});
+
+test("a read list narrowed at a reused revision is swept and reaches followers", async () => {
+  const rig = await startRig();
+  const member = await rig.member("member");
+  const cut = rig.prepare("KV_cotal_acl_main");
+  const lost = await rig.member("lost");
+  const first = rig.run();
+  for (const each of [member, lost]) await first.ask(joining(each, "general", 0));
+  await rig.passed(await rig.post("general", "secret"));
+  await first.stop();
+  const feed = followDurable(rig.nc, "main");
+  await feed.refresh();
+  expect([...feed.all()]).toHaveLength(2);
+  await cut();
+  await rig.list(member, ["other"]);
+  await feed.refresh();
+  expect([...feed.all()]).toEqual([]);
+  const second = rig.run();
+  await until("the copy is removed", async () => (await rig.sources(member)).length === 0);
+  await second.stop();
+});
+
+test("when only the broker restarts, new messages arrive, and trace, the log and doctor are accurate", async () => {
+  const { space, delivery, sessions, stop } = await startDeliveryWorld();
+  onTestFinished(stop);
+  const all = { subscribe: [">"], publish: [">"] };
+  const alice = await sessions.minted({ actor: "alice", ...all });
+  const notices: InboxItem[] = [];
+  alice.onItem((item) => void notices.push(item));
+  const { text } = await space.mint({ actor: "bob", role: "worker", ...all });
+  const openBob = () => sessions.own({ credentials: { kind: "static", text }, limits: { pullExpiresMs: 200 } });
+  const bob = await openBob();
+  await bob.join("general");
+  const sendAll = async (body: string) =>
+    [await alice.send("general", body), await alice.dm(bob.me.id, body), await alice.ask("worker", body)] as const;
+  const loseAllDms = preparePowerCut(space.broker, space.state, ["DM_main"]);
+  await alice.dm(bob.me.id, "retained");
+  await take(bob, 1);
+  const cut = preparePowerCut(space.broker, space.state, ["CHAT_main", "DM_main", "TASK_main"]);
+  const [lostPost] = await sendAll("lost");
+  await take(bob, 3);
+  await until("the take is announced", () => notices.length === 1);
+  const trace = async (sent: typeof lostPost): Promise<string> =>
+    JSON.stringify(await alice.proof.trace(sent).catch(String));
+  await until("confirmed", async () => (await trace(lostPost)).includes('"confirmed"'));
+  await bob.close();
+  await alice.asked.cancel(await alice.ask("worker", "cancelled"));
+  // This inbox starts beyond what will be left of the stream.
+  const carol = await sessions.minted({ actor: "carol", ...all });
+
+  await cut();
+  const toCarol = await alice.dm(carol.me.id, "new");
+  const [post, dm] = await sendAll("new");
+  await alice.ask("worker", "new");
+  expect(post.seq).toBe(lostPost.seq);
+  for (const sent of [post, dm, toCarol]) {
+    await until("the message is waiting", async () => {
+      const status = await trace(sent);
+      expect(status).not.toMatch(/"state":"(?:confirmed|gone|later)"/);
+      return status.includes('"state":"waiting"') || status;
+    });
+  }
+  expect(texts(await take(await openBob(), 4))).toEqual(["new", "new", "new", "new"]);
+  expect(texts(await take(carol, 1))).toEqual(["new"]);
+  await until("both new takes are announced", () => notices.length === 3);
+  expect(delivery.log()).toContain("Stream lost its newest messages");
+  expect(await metricsOf(delivery.log())).toMatch(/^cotal_delivery_fanout_events_total\{.*state="rollback".*\} [1-9]/m);
+
+  const findings = async () =>
+    CheckAnswer.parse(await space.call("check", {}, { deadlineMs: 20_000 })).findings.filter(
+      ({ check }) => check === "stream rollback",
+    );
+  await expect
+    .poll(findings, { timeout: 25_000 })
+    .toMatchObject([
+      { level: "warning", message: expect.stringContaining("CHAT_main lost the messages after sequence 0") as unknown },
+    ]);
+
+  // The broker does not rewind an unused inbox if the stream loses everything. That must not pass for a delivery.
+  const dave = await sessions.minted({ actor: "dave", ...all });
+  process.kill(space.provisioner.pid(), "SIGSTOP");
+  try {
+    await loseAllDms();
+    const skipped = await alice.dm(dave.me.id, "skipped");
+    await expect.poll(() => trace(skipped), { timeout: 25_000 }).toContain('"state":"unknown"');
+  } finally {
+    process.kill(space.provisioner.pid(), "SIGCONT");
+  }
+  await expect
+    .poll(findings, { timeout: 25_000 })
+    .toMatchObject([
+      { level: "warning" },
+      { level: "warning", message: expect.stringMatching(/DM_main .* consumers were rewound/) as unknown },
+    ]);
+  expect(texts(await take(dave, 1))).toEqual(["skipped"]);
+  expect(space.provisioner.log()).toMatch(/dave.*rewound a consumer/);
+  expect(await metricsOf(space.provisioner.log())).toMatch(/^cotal_provisioner_consumer_rewinds_total\{.*\} [1-9]/m);
+}, 90_000);

@@ -1,0 +1,146 @@
+/** `cotal serving` in a space with sign-in: commands, revocation, restarts, and backup and restore. */
+import { execFile } from "node:child_process";
+import { generateKeyPairSync } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import type { Host } from "../../shared/sdk/endpoint/index.ts";
+import { ServingClient } from "../../shared/serving/index.ts";
+import { type TestPlane, cli, planeOn, startPlane, withDaemons } from "../support/cli.ts";
+import { freePort } from "../support/nats-server.ts";
+import { ENDPOINT, enrolCaller, publishJobs } from "../support/serving/plane.ts";
+import { atAnyRevision } from "./support/rig.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "cotal-serving-"));
+const handled: string[] = [];
+let plane: TestPlane;
+let host: Host;
+
+beforeAll(async () => {
+  plane = await startPlane(withDaemons("serving"));
+  host = await publishJobs(plane, ({ payload }) => {
+    if (String(payload) === "stuck") throw new Error("stuck");
+    handled.push(String(payload));
+    return `done ${String(payload)}`;
+  });
+});
+
+afterAll(async () => {
+  await host.drain();
+  await plane.stop();
+  rmSync(folder, { recursive: true });
+});
+
+async function enrol(actor: string) {
+  const { flags } = await enrolCaller(plane, actor, folder);
+  return (...args: string[]) => plane.run("serving", ...args, ...flags);
+}
+
+const refused = (reason: string) => ({ code: 1, out: "", err: expect.stringContaining(`(${reason})`) as unknown });
+
+test("S.15 sends, reads and cancels, and logs no payload", async () => {
+  const ci = await enrol("ci");
+  for (const args of [
+    ["send", "1", "private"],
+    ["send", "1", "private"],
+    ["result", "1"],
+  ]) {
+    expect(await ci(...args)).toMatchObject({ code: 0, out: "done private\n" });
+  }
+  expect(handled).toEqual(["private"]);
+  expect(await ci("send", "2", "stuck", "--wait", "1ms")).toMatchObject({ code: 4, out: "" });
+  expect(await ci("cancel", "2")).toMatchObject({ code: 0 });
+  expect((await ci("status", "2", "--follow")).out).toContain("was cancelled");
+  expect(await ci("result", "2")).toMatchObject(refused("result_not_completed"));
+  expect(await ci("send", "x")).toMatchObject({ code: 2 });
+  await plane.json("serving", "expire", "jobs", "ci", "1");
+  expect(await ci("result", "1")).toMatchObject(refused("expired"));
+  expect(await plane.run("serving", "publish", "jobs", ENDPOINT, "--routes", "Flight")).toMatchObject(
+    refused("flight_unsupported"),
+  );
+  expect(readFileSync(join(plane.state, "logs", "serving.log"), "utf8")).not.toMatch(
+    /private|70726976617465|stuck|[0-9a-f]{128}/,
+  );
+});
+
+test("the shell client completes a command once and reads its result", async () => {
+  await enrol("shell");
+  const script = join(import.meta.dirname, "../../examples/serving-client.sh");
+  const options = { cwd: folder, env: { PATH: process.env["PATH"] } };
+  const send = (text: string) =>
+    promisify(execFile)("bash", [script, "shell.json", "shell.pem", "4711", text], options);
+  const payload = String.raw`100% "é" \n`;
+  for (const _ of [1, 2]) expect((await send(payload)).stdout).toBe(`done ${payload}\n`);
+  await expect(send("other")).rejects.toThrow("another payload");
+  rmSync(join(folder, "shell.json.4711.request"));
+  await expect(send("other")).rejects.toThrow("operation_conflict");
+  expect(handled.filter((text) => text === payload)).toHaveLength(1);
+}, 180_000);
+
+test("using the wrong key does not replace a saved request that was admitted", async () => {
+  const journal = join(folder, "journal");
+  await new ServingClient({ ...(await enrolCaller(plane, "rekeyed", folder)), journal }).send(1, "a");
+  const options = { ...(await enrolCaller(plane, "rekeyed", folder)), journal };
+  const mistaken = new ServingClient({ ...options, key: generateKeyPairSync("ed25519").privateKey });
+  await expect(mistaken.send(1, "a")).rejects.toMatchObject({ reason: "bad_signature" });
+  expect(await new ServingClient(options).send(1, "a")).toMatchObject({ stage: "completed" });
+});
+
+test("S.06 a narrowed, rotated or revoked caller cannot read its earlier results", async () => {
+  const ci = await enrol("leaver");
+  await ci("send", "1", "a");
+  await plane.json("actor", "grant", "leaver");
+  expect(await ci("result", "1")).toMatchObject(refused("grant_denied"));
+  await plane.json("whoami", "--as", "leaver");
+  await plane.json("actor", "rotate", "leaver");
+  expect(await ci("result", "1")).toMatchObject(refused("revoked"));
+  await enrol("leaver");
+  expect(await ci("result", "1")).toMatchObject({ out: "done a\n" });
+
+  await plane.json("actor", "revoke", "leaver");
+  expect(await ci("result", "1")).toMatchObject(refused("revoked"));
+  // Neither a new actor of that name nor a policy change revives the key.
+  await plane.json("actor", "grant", "leaver", "--capability", ENDPOINT);
+  await plane.json("serving", "policy", "jobs", "leaver", "--active", "2");
+  for (const args of [
+    ["result", "1"],
+    ["send", "1", "a"],
+  ])
+    expect(await ci(...args)).toMatchObject(refused("revoked"));
+});
+
+test("commands complete at the same address after the broker or the gateway is killed", async () => {
+  const ci = await enrol("patient");
+  for (const [id, child] of (["broker", "serving"] as const).entries()) {
+    process.kill(plane.pid(child), "SIGKILL");
+    expect(await ci("send", String(id), "a", "--wait", "80s")).toMatchObject({ code: 0, out: "done a\n" });
+  }
+}, 180_000);
+
+test("a restore keeps outcomes and pending operations, and needs callers' keys registered again", async () => {
+  const ci = await enrol("saved");
+  await ci("send", "2", "stuck", "--wait", "1ms");
+  const before = await ci("send", "1", "a", "--json");
+  await plane.json("serving", "retire", "jobs");
+  await plane.json("backup", "main", join(folder, "backup"));
+  await host.drain();
+  await plane.stop();
+
+  plane = planeOn(join(folder, "restored"), plane.port);
+  await plane.json("restore", join(folder, "backup"));
+  const port = String(await freePort());
+  const up = ["up", "--detach", "--state", plane.state, "--port", String(plane.port), withDaemons("serving")];
+  expect(await cli(up, { env: { COTAL_SERVING_PORT: port } })).toMatchObject({ code: 0 });
+  const [service] = await plane.json("serving", "list");
+  expect(service).toMatchObject({ retired: true, pending: 1, url: `http://127.0.0.1:${port}` });
+  expect(await ci("result", "1", "--url", String(service?.["url"]))).toMatchObject(refused("revoked"));
+  await plane.json("serving", "publish", "jobs", ENDPOINT);
+  expect((await plane.run("doctor")).out).toContain(`bound to ${ENDPOINT}, which is not registered`);
+
+  await enrol("saved");
+  host = await publishJobs(plane, () => "after the restore");
+  expect((await ci("send", "1", "a", "--json")).items()).toEqual(atAnyRevision(before.items()));
+  expect(await ci("send", "2", "stuck")).toMatchObject({ out: "after the restore\n" });
+}, 180_000);

@@ -1,0 +1,236 @@
+/**
+ * Crashes and limits of user-owned services. The provisioner's and the auth service's steps run in this process, on a
+ * real store and with one writer, so that a crash can follow any write of either.
+ */
+import { randomBytes } from "node:crypto";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type StepDeps, runServiceStep } from "../../services/auth/managed/services.ts";
+import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
+import { createWaitingList } from "../../services/provisioner/checkpoints/waiting.ts";
+import { serviceCommand } from "../../services/provisioner/user-services/command.ts";
+import type { ServiceContext } from "../../services/provisioner/user-services/store.ts";
+import { changeJson } from "../../shared/core/broker/storage/json-rows.ts";
+import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
+import { bindAuthority } from "../../shared/identity/server/authority/records.ts";
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
+import { servingLedger } from "../../shared/identity/server/instances/serving.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { dotForm, generateLifecycleUid } from "../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import type { Caller } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { AuthorityFamily, endpointKey } from "../../shared/identity/rows/endpoints.ts";
+import { type ServiceArgs, ServiceStatus } from "../../shared/user-services/contract.ts";
+import { SERVICE_FAMILY } from "../../shared/user-services/rows.ts";
+import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { CLOCK } from "../support/clock-endpoint.ts";
+import { failure } from "../support/refusal.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
+
+let space: TestSpace;
+let store: NatsConnection;
+let settings: ServiceContext["settings"];
+let owners = 0;
+const signer = newKey("account");
+const compiled = compileContract([CLOCK]);
+const contract = {
+  clusterDigests: [...compiled.clusterDigests],
+  artifacts: compiled.artifacts.map(({ text }) => text),
+};
+
+beforeAll(async () => {
+  space = await startSpace({ delivery: false });
+  store = await space.store();
+  ({ settings } = (await space.call("space", {})) as Pick<ServiceContext, "settings">);
+}, 60_000);
+afterAll(() => space.stop());
+
+function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext & { auth: StepDeps } {
+  const writer = createWriter({ nc: store, crashAt });
+  const base = { space: "main", names: spaceNames("main"), store, writer, now, random: randomBytes };
+  const accountKey = signer.publicKey;
+  const auth: StepDeps = {
+    ...base,
+    accountKey,
+    ledger: brokerLedgerStore(store, writer, "main"),
+    // No instance connects here. `user-services.test.ts` covers disconnection.
+    barrier: () => Promise.resolve(),
+    gatePage: () => expect.unreachable(),
+    sentinel: ({ userKey }) => userKey,
+  };
+  return {
+    ...base,
+    auth,
+    settings,
+    subjects: spaceSubjects("main"),
+    state: { ...base, waiting: createWaitingList(base) },
+    serving: {
+      accountKey,
+      signer,
+      lifeSeconds: 600,
+      ledger: servingLedger(auth),
+      ownerOf: String,
+      recordLogin: () => expect.unreachable(),
+      serviceStep: (args) => runServiceStep(auth, args),
+    },
+    registrations: createBuckets({ burst: 128, perMinute: 6 }, 10, Date.now),
+    daemon: (actor) => ({ owner: "system", actor }),
+    authority: undefined,
+    purger: undefined,
+    replicas: 1,
+  };
+}
+
+/** A new owner and endpoint. Its steps are the requests of a service's whole life. */
+async function newService() {
+  const label = `owner${(owners += 1)}`;
+  const endpoint = `com.example.${label}`;
+  const me: Caller = (await space.mint({ owner: label, actor: "cli", capabilities: ["approve"] })).view;
+  await space.call("endpoint-assign", { endpoint, owner: label });
+  const { publicKey: userKey } = newKey("user");
+  let instanceId = "";
+  const ask = (args: ServiceArgs, daemons: ServiceContext = openDaemons()) => serviceCommand(daemons, me, args);
+  const state = async () => (await ask({ op: "status", instanceId })).services?.[0]?.state;
+  const steps = {
+    propose: async (daemons: ServiceContext, name = "default") => {
+      const { services } = await ask({ op: "propose", endpoint, name, ...contract }, daemons);
+      ({ instanceId } = ServiceStatus.parse(services?.[0]));
+    },
+    approve: async (daemons: ServiceContext) => {
+      const by = { id: dotForm(me.principal), lifecycleUid: me.uid };
+      if ((await state()) === "proposed")
+        await resumeCheckpoint(daemons, { endpoint: "provisioner", token: instanceId }, by, {});
+    },
+    register: (daemons: ServiceContext, key = userKey) =>
+      ask({ op: "register", instanceId, request: { endpoint, userKey: key, ...contract } }, daemons),
+    renew: async (daemons: ServiceContext) => {
+      const request = { endpoint, userKey, instanceId, epoch: 1 };
+      expect((await ask({ op: "register", instanceId, request }, daemons)).registration?.credential?.jwt).toBe(userKey);
+    },
+    allow: (daemons: ServiceContext) => ask({ op: "allow", endpoint, actor: me.principal }, daemons),
+    revoke: (daemons: ServiceContext) => ask({ op: "revoke", endpoint }, daemons),
+  };
+  const expectRevoked = async (): Promise<void> => {
+    const { ledger } = openDaemons().auth;
+    expect((await ask({ op: "list" })).services).toMatchObject([{ state: "revoked" }]);
+    expect((await ask({ op: "callers", endpoint })).callers).toEqual([]);
+    expect(await ledger.read("auth", endpointKey.gate(endpoint, instanceId))).toMatchObject({
+      value: { state: "retired" },
+    });
+    for (const key of await ledger.keys("auth", endpointKey.credsOf(endpoint, instanceId))) {
+      expect(await ledger.read("auth", key)).toMatchObject({ value: { state: "revoked" } });
+    }
+    // This skips the provisioner's checks, like a registration that passed them before the revocation.
+    const late = { owner: me.principal.owner, endpoint, name: "default", instanceId };
+    const staging = runServiceStep(openDaemons().auth, { ...late, step: { op: "stage", userKey } });
+    expect((await failure(staging)).code).toBe("permission-denied");
+  };
+  return { me, endpoint, steps, ask, state, expectRevoked };
+}
+
+type Step = (daemons: ServiceContext) => Promise<unknown>;
+
+/** Returns whether the step reached its crash. A crash before a write equals one after the previous write. */
+async function crashes(step: Step, at: number): Promise<boolean> {
+  let hasCrashed = false;
+  await step(openDaemons({ at, when: "after", kill: () => (hasCrashed = true) })).catch((error: unknown) => {
+    if (!hasCrashed) throw error;
+  });
+  return hasCrashed;
+}
+
+test("W131S.04 W131S.12 W131S.26 W131S.33 every step converges when it is repeated after a crash at any write", async ({
+  annotate,
+}) => {
+  let points = 0;
+  for (let at = 1, before = -1; points > before; at += 1) {
+    before = points;
+    const { steps, expectRevoked } = await newService();
+    for (const step of Object.values<Step>(steps)) {
+      if (await crashes(step, at)) points += 1;
+      await step(openDaemons());
+    }
+    await expectRevoked();
+  }
+  expect(points).toBeGreaterThan(25);
+  await annotate(`${points} crash points`);
+}, 180_000);
+
+test.each(["revoked", "taken over"])(
+  "W131S.05 W131S.08 a registration that stops at any write can be %s",
+  async (ending) => {
+    for (let at = 0, hasCrashed = true; hasCrashed; at += 1) {
+      const { steps, expectRevoked } = await newService();
+      await steps.propose(openDaemons());
+      await steps.approve(openDaemons());
+      hasCrashed = at === 0 || (await crashes(steps.register, at));
+      const { publicKey } = newKey("user");
+      const successor = ending === "taken over" ? await steps.register(openDaemons(), publicKey) : undefined;
+      expect(successor?.registration?.credential?.jwt).toBe(successor && publicKey);
+      await steps.revoke(openDaemons());
+      await expectRevoked();
+    }
+  },
+  180_000,
+);
+
+test("W131S.16 W131S.24 a proposal that is late, unanswered or withdrawn cannot register", async () => {
+  const { steps, state } = await newService();
+  await steps.propose(openDaemons());
+  expect((await failure(steps.approve(openDaemons(undefined, () => Date.now() + 86_400_001)))).code).toBe("expired");
+  expect((await failure(steps.register(openDaemons()))).message).toContain("is proposed");
+  await steps.revoke(openDaemons());
+  expect((await failure(steps.register(openDaemons()))).message).toContain("is withdrawn");
+  await steps.propose(openDaemons());
+  expect(await state()).toBe("proposed");
+});
+
+test("a former owner of a name, as a restore can leave one, cannot manage it", async () => {
+  const [{ steps, endpoint }, successor, daemons] = [await newService(), await newService(), openDaemons()];
+  await steps.propose(daemons);
+  await steps.approve(daemons);
+  const location = { bucket: daemons.names.bucket.auth, key: endpointKey.name(endpoint) };
+  const { owner } = successor.me.principal;
+  await changeJson(store, daemons.writer, location, (row) => ({ ...(row as object), owner }));
+  for (const step of [steps.register, steps.allow, steps.revoke]) {
+    expect((await failure(step(daemons))).message).toContain("is not assigned to");
+  }
+});
+
+test("W131S.15 proposals are limited to one per instance, 32 per owner and 256 per space", async () => {
+  const [{ steps, ask }, daemons] = [await newService(), openDaemons()];
+  const full = { ...daemons, state: { ...daemons.state, waiting: { ...daemons.state.waiting, count: () => 256 } } };
+  expect((await failure(steps.propose(full))).message).toContain("256 waiting proposals");
+  await Promise.all([1, 2, 3].map(() => steps.propose(daemons)));
+  expect((await ask({ op: "list" })).services).toHaveLength(1);
+  for (let index = 1; index < 31; index += 1) await steps.propose(daemons, `n${index}`);
+  const last = await Promise.allSettled(["a", "b"].map((name) => steps.propose(daemons, name)));
+  expect(last.filter(({ status }) => status === "rejected")).toMatchObject([
+    { reason: { code: "resource-exhausted" } },
+  ]);
+}, 120_000);
+
+test.each(AuthorityFamily.options.filter((family) => family !== SERVICE_FAMILY))(
+  "no step of a service accepts an authority of the family %s",
+  async (family) => {
+    const [{ me, endpoint }, { auth }] = [await newService(), openDaemons()];
+    const terms = { owner: me.principal.owner, endpoint, name: "other", instanceId: generateLifecycleUid(randomBytes) };
+    await bindAuthority(auth, { ...terms, family });
+    const process = { userKey: newKey("user").publicKey, epoch: 1, registrationRevision: 1 };
+    const login = {
+      ...terms,
+      ...process,
+      commands: [],
+      inboxNonce: "",
+      expires: 1,
+      host: { ...me.principal, uid: me.uid },
+    };
+    for (const op of ["stage", "activate", "renew", "revoke"] as const) {
+      expect((await failure(runServiceStep(auth, { ...terms, step: { op, ...process, login } }))).code).toBe(
+        "permission-denied",
+      );
+    }
+  },
+);

@@ -1,0 +1,266 @@
+/** User-owned services in a space with two signed-in people. */
+import { SignJWT, decodeJwt, importJWK } from "jose";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { deferred } from "../../shared/core/async/deferred.ts";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
+import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import { callService } from "../../shared/user-services/client.ts";
+import * as sdk from "../../shared/sdk/endpoint/index.ts";
+import { DevToken, ExchangePath } from "../../shared/identity/contract/exchange.ts";
+import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
+import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
+import type { CommandDeclaration } from "../../shared/endpoints/contract/schema/declare.ts";
+import { ServiceStatus } from "../../shared/user-services/contract.ts";
+import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
+import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { newKey } from "../../shared/core/keys/keys.ts";
+import { type AuthService, startAuthService } from "../support/auth-service.ts";
+import { failure } from "../support/refusal.ts";
+import { type TestSpace, startSpace } from "../support/space.ts";
+
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+const DENIED = "permission-denied";
+const WAIT = { timeout: 60_000 };
+let space: TestSpace;
+let auth: AuthService;
+let ann: Session;
+let ben: Session;
+
+const callAuth = (command: string, args: unknown) =>
+  space.call(command, args, { endpoint: "auth", deadlineMs: 45_000 });
+const operator = sdk.servicesOf({
+  call: async (_, command, args, options) => ({
+    data: await space.call(command, args, options),
+    instanceId: "",
+    epoch: 0,
+  }),
+});
+const codeOf = async (work: Promise<unknown>) => (await failure(work)).code;
+
+function login(person: string, actor: string): SessionOptions {
+  const idToken = async (): Promise<string> => {
+    const claims = decodeJwt(DevToken.parse((await auth.post(ExchangePath.DevToken, {})).body).idToken);
+    const key = await importJWK(loadOrCreateDevIssuer(trustPaths(space.state).auth("main")).jwk, "EdDSA");
+    return new SignJWT(claims)
+      .setSubject(person)
+      .setProtectedHeader({ alg: "EdDSA", kid: "dev", typ: "JWT" })
+      .sign(key);
+  };
+  const credentials = { kind: "user", space: "main", actor, idToken, exchange: () => auth.face() } as const;
+  return { servers: [space.url], credentials, presence: false };
+}
+
+async function open(person: string, actor: string): Promise<Session> {
+  const session = await connect(login(person, actor));
+  onTestFinished(session.close);
+  return session;
+}
+
+async function approver(person: string): Promise<Session> {
+  const first = await connect(login(person, "first"));
+  await first.close();
+  await callAuth("actor-grant", { owner: first.me.principal.owner, actor: "cli", capabilities: ["approve", "serve"] });
+  return connect(login(person, "cli"));
+}
+
+beforeAll(async () => {
+  space = await startSpace({ auth: "user" });
+  auth = await startAuthService(space);
+  await space.delivery?.ready();
+  [ann, ben] = await Promise.all([approver("ann"), approver("ben")]);
+});
+afterAll(async () => {
+  await Promise.all([ann.close(), ben.close()]);
+  await auth.stop();
+  await space.stop();
+});
+
+const command = (name: string) => ({ name, class: "ephemeral", effect: "read", output: sdk.z.string() }) as const;
+const clusterOf = (commands: CommandDeclaration[]) => ({
+  urn: "com.example.notes.v1",
+  revision: commands.length,
+  commands,
+});
+
+function contractOf(commands: CommandDeclaration[] = [command("read")]) {
+  const { clusterDigests, artifacts } = compileContract([clusterOf(commands)]);
+  return { clusterDigests, artifacts: artifacts.map(({ text }) => text) };
+}
+
+async function assigned(label: string, { me } = ann): Promise<string> {
+  const endpoint = `com.example.${label}`;
+  await space.call("endpoint-assign", { endpoint, owner: me.principal.owner });
+  return endpoint;
+}
+
+async function propose({ call }: Session, endpoint: string, commands?: CommandDeclaration[]) {
+  const { services } = await callService(call, { op: "propose", endpoint, name: "default", ...contractOf(commands) });
+  const { instanceId, approval = "" } = ServiceStatus.parse(services?.[0]);
+  return { instanceId, approval };
+}
+
+/** Each command answers with `version`. */
+function host(endpoint: string, version: string, ...names: string[]) {
+  const proposed = deferred<string>();
+  const started = sdk.hostEndpoint(login("ann", "notes"), {
+    endpoint,
+    clusters: [clusterOf(names.map(command))],
+    handlers: Object.fromEntries(names.map((name) => [name, async () => version])),
+    service: { onProposal: ({ approval = "" }) => proposed.resolve(approval) },
+  });
+  const settled = started.catch(() => undefined);
+  onTestFinished(async () => (await settled)?.drain());
+  return { approval: proposed.promise, started };
+}
+
+test("W131S.29 W131S.35 a service is approved once, serves allowed callers, and needs a new approval to change", async () => {
+  const endpoint = await assigned("notes");
+  const refused = host(endpoint, "v0", "read");
+  await approvalsOf(ann).deny(await refused.approval, { note: "not yet" });
+  expect((await failure(refused.started)).message).toContain("denied: not yet");
+
+  const first = host(endpoint, "v1", "read", "write");
+  const { approval } = await approvalsOf(ann).approve(await first.approval);
+  expect(approval).toMatchObject({ prompt: `Let notes serve ${endpoint}?`, details: { commands: ["read", "write"] } });
+  const { instanceId, drain } = await first.started;
+  const { id } = (await open("ben", "reader")).me;
+  await sdk.servicesOf(ann).allow(endpoint, id, ["read"]);
+  const reader = await open("ben", "reader");
+  const read = () => reader.endpoints.call(endpoint, "read", undefined).then(({ data }) => data, String);
+  expect(await read()).toBe("v1");
+  await expect(reader.endpoints.resolve(endpoint, "write")).rejects.toThrow("write");
+  expect((await failure(reader.call(endpoint, "write", undefined))).message).toContain("this credential may not");
+  expect(await codeOf(ben.call(endpoint, "read", undefined))).toBe(DENIED);
+
+  await drain();
+  const restarted = await host(endpoint, "v1 again", "read", "write").started;
+  expect(restarted).toMatchObject({ instanceId, epoch: 2 });
+  const upgrade = host(endpoint, "v2", "read", "write", "erase");
+  await upgrade.approval;
+  expect(await read()).toBe("v1 again");
+  await approvalsOf(ann).approve(await upgrade.approval);
+  await upgrade.started;
+  expect(await read()).toBe("v2");
+  expect((await restarted.closed)?.code).toBe(DENIED);
+  expect(await sdk.servicesOf(ann).callers(endpoint)).toEqual([{ id, commands: ["read"] }]);
+
+  await sdk.servicesOf(ann).disallow(endpoint, id);
+  await expect.poll(read, WAIT).toContain("you may not call");
+  await expect
+    .poll(async () => (await operator.list()).map(({ state }) => state), WAIT)
+    .toEqual(["denied", "revoked", "ready"]);
+});
+
+test("W131S.10 W131S.20 W131S.23 a proposal needs its owner's name and only ordinary commands", async () => {
+  const [taken, own] = [await assigned("taken"), await assigned("own", ben)];
+  expect(await codeOf(assigned("taken", ben))).toBe("already-exists");
+  const claim = { endpoint: "com.example.free", owner: ben.me.principal.owner };
+  expect(await codeOf(ben.call("provisioner", "endpoint-assign", claim))).toBe(DENIED);
+  for (const endpoint of [taken, claim.endpoint, "manager"]) expect(await codeOf(propose(ben, endpoint))).toBe(DENIED);
+  for (const unsupported of [
+    sdk.defineAction({ name: "run" }),
+    { ...command("run"), traits: [sdk.guardedBy(taken)] },
+  ]) {
+    expect(await codeOf(propose(ben, own, [unsupported]))).toBe("unimplemented");
+  }
+  expect(await sdk.servicesOf(ben).list()).toEqual([]);
+});
+
+/** Registers without the SDK's host, so that the test has the instance's key. */
+async function registered(session: Session, endpoint: string) {
+  const { instanceId, approval } = await propose(session, endpoint);
+  await approvalsOf(ann).approve(approval);
+  const key = newKey("user");
+  const request = { endpoint, instanceId, userKey: key.publicKey, ...contractOf() };
+  const renewal = { endpoint, instanceId, userKey: key.publicKey, epoch: 1 };
+  const register = async (args: object, { call } = session) =>
+    RegisterAnswer.parse((await callService(call, { op: "register", instanceId, request: args })).registration);
+  const { jwt = "", inboxNonce = "" } = (await register(request)).credential ?? {};
+  const logIn = async () => {
+    const connection = await openConnection({
+      servers: [space.url],
+      name: instanceId,
+      inboxPrefix: inboxPrefix(instanceId, inboxNonce),
+      authenticator: { jwt: () => jwt, sign: key.sign },
+      reconnect: { kind: "single", attempts: 2 },
+    });
+    onTestFinished(connection.close);
+    return connection;
+  };
+  return { instanceId, request, renewal, register, logIn };
+}
+
+test("W131S.07 W131S.22 W131S.25 W131S.27 only the approved actor, contract, key and authority register or renew", async () => {
+  const endpoint = await assigned("strict");
+  const { request, renewal, register } = await registered(ann, endpoint);
+  const { publicKey: userKey } = newKey("user");
+  expect(await codeOf(register({ ...request, userKey }, await open("ann", "sibling")))).toBe(DENIED);
+  expect(await codeOf(register({ ...request, ...contractOf([command("read"), command("erase")]) }))).toBe(DENIED);
+  for (const change of [{ userKey }, { epoch: 2 }])
+    expect(await codeOf(register({ ...renewal, ...change }))).toBe("expired");
+  for (const args of [{ ...request, userKey }, renewal]) {
+    expect((await failure(ann.call("provisioner", "register", args))).message).toContain("another kind of authority");
+  }
+  expect(await register(renewal)).toMatchObject({ epoch: 1 });
+});
+
+test("W131S.19 W131S.30 no other owner can see or change a service, and its host cannot manage it", async () => {
+  const [endpoint, worker] = [await assigned("private"), await open("ann", "worker")];
+  const { instanceId } = await propose(worker, endpoint);
+  expect(await approvalsOf(ben).list()).toEqual([]);
+  for (const session of [ben, worker]) {
+    expect(await codeOf(approvalsOf(session).approve({ endpoint: "provisioner", token: instanceId }))).toBe(DENIED);
+  }
+  const { request, renewal, register } = await registered(worker, endpoint);
+  const management = [
+    { op: "allow", endpoint, actor: ben.me.principal },
+    { op: "callers", endpoint },
+    { op: "revoke", endpoint },
+  ];
+  const hosting = [
+    { op: "status", instanceId },
+    { op: "register", instanceId, request },
+    { op: "register", instanceId, request: renewal },
+    { op: "view", instanceId, caller: { ...ann.me.principal, uid: ann.me.uid } },
+  ];
+  for (const args of [...management, ...hosting]) expect(await codeOf(callService(ben.call, args))).toBe("not-found");
+  for (const args of management) expect(await codeOf(callService(worker.call, args))).toBe(DENIED);
+  expect(await codeOf(ben.call("auth", "service-authority", {}))).toBe(DENIED);
+  expect(await register(renewal)).toMatchObject({ epoch: 1 });
+});
+
+test("W131S.11 one owner cannot use up a caller's permissions or prevent its login", async () => {
+  const names = Array.from({ length: 25 }, (_, index) => `command-${index}`.padEnd(32, "x"));
+  const endpoint = await assigned("wide".padEnd(50, "x"));
+  await approvalsOf(ann).approve((await propose(ann, endpoint, names.map(command))).approval);
+  // About 14 KiB of the 16 KiB that a grant may add.
+  const channels = Array.from({ length: 64 }, (_, index) => `channel${index}`.padEnd(72, "x"));
+  const busy = { owner: ben.me.principal.owner, actor: "busy" };
+  await callAuth("actor-grant", { ...busy, allowSubscribe: channels, allowPublish: channels });
+  const { id } = (await open("ben", "busy")).me;
+  expect((await failure(sdk.servicesOf(ann).allow(endpoint, id))).message).toContain("24 commands by one owner");
+  await sdk.servicesOf(ann).allow(endpoint, id, names.slice(0, 24));
+  expect(await codeOf((await open("ben", "busy")).call(endpoint, names[0] ?? "", undefined))).toBe(DENIED);
+});
+
+test("W131S.17 W131S.31 concurrent revocations disconnect a service for good", async () => {
+  const endpoint = await assigned("revoked");
+  const { logIn, register, renewal } = await registered(ann, endpoint);
+  const { closed } = await logIn();
+  const results = await Promise.all([sdk.servicesOf(ann).revoke(endpoint), operator.revoke(endpoint)]);
+  expect(results.flat()).toMatchObject([{ state: "revoked" }, { state: "revoked" }]);
+  await closed;
+  expect([await codeOf(register(renewal)), await codeOf(logIn())]).toEqual([DENIED, "unauthenticated"]);
+});
+
+test("W131S.03 revoking the hosting actor disconnects its service", async () => {
+  const session = await open("ann", "leaver");
+  const { logIn } = await registered(session, await assigned("abandoned"));
+  const { closed } = await logIn();
+  await callAuth("actor-revoke", session.me.principal);
+  await closed;
+  expect(await codeOf(logIn())).toBe("unauthenticated");
+});

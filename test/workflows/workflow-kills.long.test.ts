@@ -1,0 +1,62 @@
+/** Workflow hosts as real processes that are killed or frozen. */
+import { execa } from "execa";
+import { expect, onTestFinished, test } from "vitest";
+import { readJournal } from "../../services/workflow/store/journal-reader.ts";
+import { sourceFile } from "../support/programs.ts";
+import { until } from "../support/until.ts";
+import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
+import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples.ts";
+import { ENDPOINT, startWorkflowSpace } from "../support/workflow-space.ts";
+
+test.each(["before", "after"])(
+  "F2.12 SIGKILL %s every append changes no result",
+  { timeout: 400_000 },
+  async (when) => {
+    const space = await startWorkflowSpace("manager");
+    onTestFinished(space.stop);
+    // This host drives nothing. It stores the runs, and reports when they have ended.
+    const { host, close } = await space.openHost({ maxLoaded: 0 });
+    const runIds = await Promise.all(SAMPLE_PROGRAMS.map(({ source }) => space.start(source)));
+    for (const runId of runIds) await host.table.update(runId, () => ({ host: undefined }));
+    const done = new AbortController();
+    const finishing = Promise.all([
+      approveWhenAsked(space, runIds[SAMPLE_PROGRAMS.findIndex(({ needs }) => needs === "approver")] ?? ""),
+      until("all runs have ended", () => host.table.unfinished() === 0, 360_000),
+    ]).finally(() => done.abort());
+    let kills = 0;
+    while (!done.signal.aborted) {
+      const args = [sourceFile("test/workflows/support/workflow-child"), space.plane.server, space.plane.state, when];
+      const { signal } = await execa(process.execPath, args, { reject: false, cancelSignal: done.signal });
+      if (signal === "SIGKILL") kills += 1;
+    }
+    await finishing;
+    for (const runId of runIds)
+      expect(kills + 1).toBeGreaterThanOrEqual((await readJournal(host.store, runId)).entries.length);
+    await close();
+    await space.openHost();
+    for (const [index, sample] of SAMPLE_PROGRAMS.entries())
+      await expectSampleResult(space, sample, runIds[index] ?? "");
+  },
+);
+
+test("F1.05 a frozen host loses its run, and does not drive it after it resumes", { timeout: 120_000 }, async () => {
+  const space = await startWorkflowSpace("workflow");
+  onTestFinished(space.stop);
+  const [releaseFirst, releaseSecond] = [space.hold("1"), space.hold("3")];
+  const runId = await space.start(`
+    for (const i of range(50)) {
+      await cotal.call("${ENDPOINT}", i === 1 ? "echo" : "write", { text: "" + i }, { name: "step", deadline: "2m" });
+    }`);
+  await until("the first host is in a call", () => space.callsWith("1").length > 0);
+  const frozen = space.plane.pid("workflow");
+  process.kill(frozen, "SIGSTOP");
+  releaseFirst();
+  const { host } = await space.openHost();
+  await until("the second host has taken over", () => space.callsWith("3").length > 0, 60_000).finally(() =>
+    process.kill(frozen, "SIGCONT"),
+  );
+  releaseSecond();
+  expect((await space.runs.result(runId)).state).toBe("completed");
+  expect(space.calls.map(({ text }) => Number(text))).toEqual([0, 1, ...Array.from({ length: 49 }, (_, i) => i + 1)]);
+  expect((await readJournal(host.store, runId)).entries).toHaveLength(100);
+});
