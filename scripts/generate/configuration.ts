@@ -82,7 +82,7 @@ Settings are environment variables. A space started with \`cotal up\` needs none
 overrides the default. An empty variable counts as unset. A daemon with invalid settings reports all of them and exits
 with code 2. Secrets are always given as file paths.
 
-Each daemon's table is complete, so shared settings are repeated. The [glossary](../concepts.md#glossary) defines the
+Each daemon's table is complete, so shared settings are repeated. The [glossary](glossary.md) defines the
 terms, such as launcher, token exchange and trust program. The security model explains the
 [flood limits](../security/model.md#flood-limits).
 `;

@@ -30,7 +30,7 @@ random nonce. Section signs (§) refer to the
 The broker would let a client that is allowed \`a.*\` subscribe to \`a.>\`. Each subscribe permission that ends in \`*\` is
 therefore paired with a rule that denies longer subjects, shown below after "never".
 
-A trusted profile is used only by Cotal's own programs. Other terms are in the [glossary](../concepts.md#glossary).
+A trusted profile is used only by Cotal's own programs. Other terms are in the [glossary](../reference/glossary.md).
 `;
 
 export function generateProfiles(): Generated[] {

@@ -20,7 +20,7 @@ const ENTRY_POINTS = [
 const INTRO = `# SDK
 
 The package's exports, as ES modules. Start with [connect](#connect), [SessionOptions](#sessionoptions) and
-[Session](#session), or with the [SDK guide](../guides/sdk.md). The [glossary](../concepts.md#glossary) defines the terms.
+[Session](#session), or with the [SDK guide](../guides/sdk.md). The [glossary](glossary.md) defines the terms.
 Section signs (§) refer to the [protocol](protocol.md#section-numbers). The type declarations need \`@types/node\`.`;
 
 const NOTATION = `A type that you cannot import by name is shown after \`// Not exported\`, under the module's first export that uses it.

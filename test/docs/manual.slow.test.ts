@@ -1,5 +1,5 @@
 /**
- * Runs the code blocks of the README and each guide, in order, against a new space. Only the broker's port is changed.
+ * Runs the code blocks of each introductory page and guide, in order, against a new space. Only the broker's port is changed.
  *
  * - `sh` must exit with code 0. If it ends in `# keeps running`, it must print `Ready` and exit cleanly on Ctrl-C.
  *   If it ends in `# waits for your answer`, it must start a run that reaches a checkpoint. `RUN` is that run's id.
@@ -23,7 +23,9 @@ import { programFile } from "../support/programs.ts";
 import { startTerminal } from "../support/terminal.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
-const PAGES = globSync(["README.md", "docs/guides/*.md"], { cwd: ROOT }).filter((page) => codeBlocks(page).length > 0);
+const PAGES = globSync(["README.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT }).filter(
+  (page) => codeBlocks(page).length > 0,
+);
 
 /** Commands that cannot run here, by prefix, with the reason. */
 const NOT_RUN = {
