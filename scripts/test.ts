@@ -17,10 +17,23 @@ import { createMemoryDirectory } from "./test/memory-disk.ts";
 import { TALLY_FILE } from "./test/reporter.ts";
 import { PRINTED_FOLDER, findLeaks } from "./test/secrets.ts";
 import { MEMORY_DISK_PROJECTS, type ProjectName, SUITE_FLAGS, needsDocker, selectProjects } from "./test/suites.ts";
-import { EMPTY_TALLY, type Tally, isSuccess, parseTally, summary, withExit, withFailures } from "./test/tally.ts";
+import { EMPTY_TALLY, type Tally, add, isSuccess, parseTally, summary, withExit, withFailures } from "./test/tally.ts";
 
 const VITEST = join(import.meta.dirname, "..", "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(import.meta.dirname, "test", "reporter.ts");
+
+let isInterrupted = false;
+
+/** Runs the projects whose temporary files may be in memory, and then the others. */
+async function runByDisk(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
+  const parts = [...Map.groupBy(projects, (name) => MEMORY_DISK_PROJECTS.includes(name)).values()];
+  let total = EMPTY_TALLY;
+  for (const part of parts) {
+    total = add(total, await runVitest(part, parts.length > 1 ? [...args, "--passWithNoTests"] : args));
+    if (isInterrupted) break;
+  }
+  return total;
+}
 
 async function runVitest(projects: readonly ProjectName[], args: readonly string[]): Promise<Tally> {
   const memory = projects.every((name) => MEMORY_DISK_PROJECTS.includes(name)) ? createMemoryDirectory() : undefined;
@@ -35,7 +48,12 @@ async function runVitest(projects: readonly ProjectName[], args: readonly string
       stdio: ["ignore", "inherit", "inherit"],
       reject: false,
     });
-    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => vitest.kill(signal));
+    for (const signal of ["SIGINT", "SIGTERM"] as const) {
+      process.on(signal, () => {
+        isInterrupted = true;
+        vitest.kill(signal);
+      });
+    }
     const { exitCode, signal } = await vitest;
     const reported = existsSync(tallyFile) ? parseTally(readFileSync(tallyFile, "utf8")) : undefined;
     return withFailures(withExit(reported, exitCode ?? signal), [...scanSecrets(outputs), ...auditLedger(outputs)]);
@@ -61,7 +79,7 @@ function auditLedger(outputs: string): string[] {
 }
 
 async function run(args: readonly string[]): Promise<Tally> {
-  const projects = selectProjects(args);
+  const projects = selectProjects(args, process.cwd());
   const vitestArgs = args.filter((arg) => !SUITE_FLAGS.has(arg));
   if (args.includes("--long")) {
     process.env["COTAL_TEST_THOROUGH"] = "1";
@@ -70,10 +88,12 @@ async function run(args: readonly string[]): Promise<Tally> {
     console.log(`COTAL_TEST_SEED=${process.env["COTAL_TEST_SEED"]}`);
   }
   const docker = projects.some(needsDocker) ? findDocker(process.cwd()) : undefined;
-  if (docker === undefined || docker.kind === "ready") return runVitest(projects, vitestArgs);
+  if (docker === undefined || docker.kind === "ready") return runByDisk(projects, vitestArgs);
 
-  const others = projects.filter((project) => !needsDocker(project));
-  const tally = others.length === 0 ? EMPTY_TALLY : await runVitest(others, vitestArgs);
+  const tally = await runByDisk(
+    projects.filter((project) => !needsDocker(project)),
+    vitestArgs,
+  );
   console.log(`THE CONTAINER SUITE DID NOT RUN: ${docker.reason}`);
   return withFailures(tally, docker.kind === "broken" ? ["the container suite did not run"] : []);
 }

@@ -1,11 +1,11 @@
 /**
- * Finds NATS subjects and inbox prefixes that are hard-coded outside `shared/protocol`. Tests are exempt, because a
+ * Finds NATS subjects and inbox prefixes that are hard-coded outside the features' `contract` and `rows`. Tests are exempt, because a
  * test that used the subject builders would repeat their mistakes.
  */
 import { HOLE, SOURCE_FILE, literalText, parseSource, walk } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
-const EXEMPT = /^(?:shared\/protocol|test|scripts\/check)\//;
+const EXEMPT = /^(?:shared\/[^/]+\/(?:contract|rows)[/.]|test\/|scripts\/check\/)/;
 
 /** Excludes file names such as `cotal.json`, but not `cotal.json.x`. */
 const FILE_NAME = "(?:js|ts|json|ya?ml|toml|conf|log|pid|md|db)(?![\\w.])";
@@ -35,7 +35,9 @@ export function checkLiterals(tree: Tree): Finding {
       for (const { what, pattern } of PATTERNS) {
         if (!pattern.test(text)) continue;
         const excerpt = JSON.stringify(text.replaceAll(HOLE, "${…}").slice(0, 60));
-        problems.push(`${file}:${source.lineOf(node)}: hard-codes ${what}: ${excerpt}; build it in shared/protocol`);
+        problems.push(
+          `${file}:${source.lineOf(node)}: hard-codes ${what}: ${excerpt}; build it in a feature's contract or rows`,
+        );
       }
     }
   }

@@ -1,6 +1,18 @@
 import { matchesGlob, relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
-import { START_FIRST } from "./suites.ts";
+
+/** The kinds of file that take longest. */
+const START_FIRST = [
+  "test/**/cli-*",
+  "test/{cli,docs,mcp,package,messaging}/*",
+  "test/identity/trust/*",
+  "test/messaging/delivery/{anycast,connection-checker}.*",
+  "test/agents/agents.*",
+  "test/profiles/attacks.*",
+  "test/identity/unit/{authorities,http,public-face,cli-sign-in}.*",
+  "test/daemon/unit/lifecycle.*",
+  "test/core/unit/total.*",
+];
 
 /** Starts the longest files first. Vitest alone can do so only once it has cached their durations. */
 export class LongestFirst extends BaseSequencer {

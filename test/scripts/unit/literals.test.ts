@@ -49,7 +49,7 @@ describe("the literal check", () => {
 
   test("exempts the protocol and tests", () => {
     const text = 'const a = "$JS.API.INFO";';
-    expect(problemsOf(text, "shared/protocol/base/x.ts")).toEqual([]);
+    expect(problemsOf(text, "shared/core/contract/x.ts")).toEqual([]);
     expect(problemsOf(text, "test/unit/x.test.ts")).toEqual([]);
     expect(problemsOf(text, "scripts/generate.ts")).toHaveLength(1);
     expect(problemsOf(text, "examples/x.ts")).toHaveLength(1);

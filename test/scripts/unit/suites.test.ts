@@ -1,28 +1,34 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { projects, selectProjects } from "../../../scripts/test/suites.ts";
+import { filesOf, selectProjects } from "../../../scripts/test/suites.ts";
 
 const cwd = join(import.meta.dirname, "..", "..", "..");
+const all = globSync("test/**/*.test.ts", { cwd, exclude: ["**/node_modules/**"] }).toSorted();
+const selected = (...args: string[]) =>
+  selectProjects(args, cwd)
+    .flatMap((project) => filesOf(project, cwd))
+    .toSorted();
 
 test("every test file belongs to exactly one project", () => {
-  const assigned = projects.flatMap(({ test: options }) => {
-    const excluded = new Set(globSync(options?.exclude ?? [], { cwd }));
-    return globSync(options?.include ?? [], { cwd }).filter((file) => !excluded.has(file));
-  });
-  expect(assigned.toSorted()).toEqual(globSync("test/**/*.test.ts", { cwd }).toSorted());
+  expect(selected("--long")).toEqual(all);
+});
+
+test("a file's suffix selects its suite", () => {
+  expect(selected()).toEqual(all.filter((file) => !/\.(?:slow|long)\.test\.ts$/.test(file)));
+  expect(selected("--slow")).toEqual(all.filter((file) => file.endsWith(".slow.test.ts")));
 });
 
 test.each([
-  [[], ["integration", "unit"]],
-  [["test/broker"], ["integration", "unit"]],
-  [["--slow"], ["crash", "cluster", "slow"]],
+  [["test/pools"], ["integration"]],
+  [["--slow", "test/pools"], ["slow"]],
+  [["test/container/rules.slow.test.ts"], ["container"]],
+  [["--installed"], ["release", "browser", "container"]],
   [["--container"], ["container"]],
   [
     ["--container", "--long"],
     ["container", "container-long"],
   ],
-  [["--long", "--with-container"], projects.map((project) => project.test?.name)],
 ])("the arguments %j select %j", (args, expected) => {
-  expect(selectProjects(args)).toEqual(expected);
+  expect(selectProjects(args, cwd)).toEqual(expected);
 });

@@ -99,10 +99,10 @@ describe("npm test", () => {
     expect(run(folder, "test/b.test.ts")).toMatchObject({ last: "1 passed, 0 failed", exitCode: 0 });
   });
 
-  test("runs test/long only with --long or by file name", () => {
-    const folder = project({ "test/a.test.ts": `test("a", () => {});`, "test/long/b.test.ts": `test("b", () => {});` });
+  test("runs a long test only with --long or by file name", () => {
+    const folder = project({ "test/a.test.ts": `test("a", () => {});`, "test/b.long.test.ts": `test("b", () => {});` });
     expect(run(folder).last).toBe("1 passed, 0 failed");
-    expect(run(folder, "test/long/b.test.ts").last).toBe("1 passed, 0 failed");
+    expect(run(folder, "test/b.long.test.ts").last).toBe("1 passed, 0 failed");
     expect(run(folder, "--long")).toMatchObject({ last: "2 passed, 0 failed", exitCode: 0 });
   });
 });
