@@ -34,22 +34,6 @@ function times(metric: string, peer: string): string {
 const table = (head: readonly string[], rows: readonly (readonly string[])[]): string =>
   [head, head.map((_, at) => (at === 0 ? "---" : "---:")), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 
-function chart(title: string, axis: string, at: readonly number[], metric: (n: number) => string): string {
-  const found = at.map((n) => byMetric.get(metric(n)));
-  const series = (of: (line: BenchLine | undefined) => number | null | undefined): string =>
-    found.map((line) => Math.round(of(line) ?? 0)).join(", ");
-  return [
-    "```mermaid",
-    "xychart-beta",
-    `  title "${title}"`,
-    `  x-axis "${axis}" [${at.join(", ")}]`,
-    '  y-axis "copies per second"',
-    `  bar [${series((line) => line?.value)}]`,
-    `  line [${series((line) => line?.bare)}]`,
-    "```",
-  ].join("\n");
-}
-
 const BESIDE = ["rabbitmq", "mosquitto"] as const;
 const HEAD = ["Cotal", "bare broker", "Cotal / bare", "RabbitMQ", "Cotal / RabbitMQ", "Mosquitto"];
 const row = (name: string, metric: string, digits = 0): string[] => [
@@ -69,14 +53,12 @@ const figures = [
     ["Members", ...HEAD],
     members.map((n) => row(shown(n), `copies_rate_${n}`)),
   ),
-  chart("By members (line: bare broker)", "members of one channel", members, (n) => `copies_rate_${n}`),
   table(
     ["Channels of 10 members", "Cotal", "bare broker", "Cotal / bare"],
     channels
       .map((n) => `copies_rate_channels_${n}`)
       .map((metric, at) => [shown(channels[at]), value(metric), bare(metric), ratio(metric)]),
   ),
-  chart("By channels (line: bare broker)", "channels", channels, (n) => `copies_rate_channels_${n}`),
   "### Delivery to a member",
   table(
     ["", ...HEAD],
